@@ -21,6 +21,7 @@ use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, V
 use corelog_storage::producers::stored_batches;
 use corelog_storage::replicated_run::ReplicatedRun;
 
+mod commit_syncs;
 mod invariants;
 mod known_commits;
 mod losses;
@@ -29,6 +30,7 @@ mod producer_refusal;
 mod transaction_sync;
 mod transactions;
 
+use commit_syncs::CommitSyncs;
 pub use losses::KeepsLossMarks;
 pub use mirror::AcceptsCopies;
 pub use producer_refusal::ProducerRefusal;
@@ -50,6 +52,7 @@ pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
     durable: DurableEnd,
+    commit_syncs: CommitSyncs,
     committed_mark: HighWatermark,
     role: Role<A>,
     waiters: FetchWaiters<W>,
@@ -122,6 +125,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             was_settled: false,
             loss_marks: Vec::new(),
             durable: DurableEnd::new(flush_messages, log.end().offset),
+            commit_syncs: CommitSyncs::default(),
             committed_mark,
             log,
             producers,
@@ -177,6 +181,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.was_settled |= self.settled_high_watermark().is_some();
         let waiting = self.give_up();
         self.role = Role::Resigned;
+        self.set_only_replica(false);
         self.assert_invariants();
         waiting
     }
@@ -559,7 +564,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Returns the number of bytes by which the high watermark advanced.
     fn raise_high_watermark(&mut self) -> u64 {
         let committed = match &self.role {
-            Role::Leader(leader) => leader.followers().committed_up_to(self.durable_end()),
+            Role::Leader(leader) => leader.followers().committed_up_to(self.committable_end()),
             Role::Follower(follower) => follower.committed_up_to(self.durable_end()),
             Role::Resigned => None,
         };
@@ -578,5 +583,5 @@ pub fn advance<A, W: WaitsForBytes>(replica: &mut Replica<A, W>, progress: &mut 
         leader.advance(durable.up_to, high_watermark, &mut progress.acks);
     }
     replica.wake_fetches_into(grown_bytes, &mut progress.waiters);
-    progress.needs_sync = durable.needs_sync;
+    progress.needs_sync = durable.needs_sync || written > synced && replica.commit_awaits_sync();
 }

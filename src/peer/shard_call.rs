@@ -7,7 +7,7 @@ use super::transaction_message::{
     MarkerResult, PADDING_BYTES_MAX, PARTITIONS_PER_REQUEST_MAX, RequestNumber, Verification,
     Verify, WriteMarkers, result_bytes,
 };
-use corelog_base::model::losses::{Losses, LostTail};
+use corelog_base::model::losses::{Losses, LostBatches, LostTail, ReplicaLosses};
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
@@ -49,6 +49,8 @@ pub enum Request {
     DeadLetters(Box<BatchPiece>),
     /// From a share group's coordinator to a partition's leader: records wait for their dead letters.
     ResumeDeadLetters(Box<SharePartitionId>),
+    /// Replaces `Losses` from cluster level 10.
+    ReplicaLosses(TopicPartition),
 }
 
 /// The most bytes in one `BatchPiece` of a message, and in the whole batch.
@@ -193,6 +195,8 @@ pub enum Response {
     CommitSync(SyncOutcome),
     DeadLetters(Box<AppendOutcome>),
     ResumeDeadLetters,
+    /// `None` if the shard does not lead the partition.
+    ReplicaLosses(Option<Box<ReplicaLosses>>),
 }
 
 impl Requests {
@@ -233,6 +237,7 @@ impl Request {
             Self::ResumeDeadLetters(id) => id.group.len() <= GROUP_ID_BYTES_MAX,
             Self::HighWatermark(_)
             | Self::Losses(_)
+            | Self::ReplicaLosses(_)
             | Self::ForcedAbort(_)
             | Self::RepairRead(_) => true,
         }
@@ -249,7 +254,7 @@ impl Request {
                         + state.group.len()
                         + state.snapshot().map_or(0, snapshot_bytes)
                 }
-                Self::HighWatermark(_) | Self::Losses(_) => 0,
+                Self::HighWatermark(_) | Self::Losses(_) | Self::ReplicaLosses(_) => 0,
                 Self::ForcedAbort(_) => item_bytes::<ForcedAbort>(),
                 Self::RepairRead(_) => item_bytes::<RepairRead>(),
                 Self::DeadLetters(piece) => item_bytes::<BatchPiece>() + piece.bytes.len(),
@@ -282,10 +287,12 @@ impl Response {
                 }
                 Self::HighWatermark(_) => item_bytes::<Offset>(),
                 Self::RepairRead(_) => item_bytes::<RepairPiece>() + REPAIR_PIECE_BYTES_MAX,
-                Self::Losses(losses) => {
-                    let tail_count = losses.as_ref().map_or(0, |losses| losses.tails.len());
-                    item_bytes::<Losses>() + tail_count * item_bytes::<LostTail>()
-                }
+                Self::Losses(losses) => losses.as_deref().map_or(0, loss_bytes),
+                Self::ReplicaLosses(losses) => losses.as_deref().map_or(0, |losses| {
+                    item_bytes::<ReplicaLosses>()
+                        + loss_bytes(&losses.of_log)
+                        + losses.of_producers.len() * size_of::<rkyv::Archived<LostBatches>>()
+                }),
             }
     }
 }
@@ -293,6 +300,10 @@ impl Response {
 /// An upper bound for the encoded size of one item of type `T`, with its `RequestNumber` and padding, but without the contents of its lists.
 const fn item_bytes<T: rkyv::Archive>() -> usize {
     size_of::<rkyv::Archived<(RequestNumber, T)>>() + PADDING_BYTES_MAX
+}
+
+fn loss_bytes(losses: &Losses) -> usize {
+    item_bytes::<Losses>() + losses.tails.len() * item_bytes::<LostTail>()
 }
 
 fn snapshot_bytes(snapshot: &ShareSnapshot) -> usize {

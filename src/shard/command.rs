@@ -12,7 +12,7 @@ use crate::long_poll::LongPoll;
 use crate::session_watch::Watch;
 use crate::share_command::ShareCommand;
 use crate::verification::VerifyRefusal;
-use corelog_base::model::losses::Losses;
+use corelog_base::model::losses::ReplicaLosses;
 use corelog_base::model::mirror::MirrorState;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
@@ -91,7 +91,7 @@ pub enum Command {
     Share(Box<ShareCommand>),
     /// Asks what the logs have lost in crashes. A reply is `None` unless the shard leads the partition and knows its log end.
     #[doc(hidden)]
-    Losses(Vec<TopicPartition>, ReplyTo<Vec<Option<Losses>>>),
+    Losses(Vec<TopicPartition>, ReplyTo<Vec<Option<ReplicaLosses>>>),
     /// Precedes an operator's markers. A reply is true if a coordinator has aborted the whole transaction, so the marker is not needed.
     #[doc(hidden)]
     AbortIfTracked(Vec<MarkerItem>, ReplyTo<Vec<Result<bool, PartitionError>>>),

@@ -17,7 +17,7 @@ pub trait WriteEvents {
     fn on_failed(&self, error: WriteError);
 }
 
-/// Whether acks wait for an fdatasync, because of `flush.messages` or a transaction.
+/// Whether acks wait for an fdatasync, because of `flush.messages`, a transaction or an only replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncNeed {
     None,

@@ -125,6 +125,11 @@ fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
         if is_durable {
             settings.push(("flush.messages", "1"));
         }
+        // Without those syncs, most batches use the ack buffer.
+        let syncs_acks_all = rng.random_bool(0.4);
+        if !syncs_acks_all {
+            settings.push(("flush.only.replica", "false"));
+        }
         let mut caching = Caching::OffSince(Duration::ZERO);
         if rng.random_bool(0.25) {
             caching = Caching::On;
@@ -146,6 +151,7 @@ fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
             is_compacted,
             retention,
             is_durable,
+            syncs_acks_all,
             delete_retention: Duration::from_millis(delete_retention_ms),
             caching,
         };

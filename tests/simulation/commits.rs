@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin::topic_name;
-use crate::committed::{Commits, SYNCED_AFTER, SentCommit, counter_in, offsets_for};
+use crate::committed::{Commits, SentCommit, counter_in, offsets_for};
 use crate::ledger::{Ending, Name, Place};
 use crate::load::Load;
 use crate::wire::{Client, Lost};
@@ -87,7 +87,6 @@ async fn commit(
     });
     match client.ask(8, &request).await {
         Ok(response) => {
-            let now = load.now();
             let code = response.topics[0].partitions[0].error_code;
             load.with(|it| {
                 let is_its_topics = matches!(
@@ -104,8 +103,7 @@ async fn commit(
                 }
                 if code == 0 {
                     it.commit_count += 1;
-                    commits.settled.push((offset, now));
-                    commits.acked = Some((offset, now));
+                    commits.acked = Some(offset);
                     // Keep the other commits whose responses were lost: they may still be in flight, and be applied after this commit.
                     commits.possible.retain(|it| *it != Some(offset));
                     commits.before = None;
@@ -137,7 +135,8 @@ pub async fn try_offsets(load: &Load, client: &mut Client) -> bool {
     true
 }
 
-/// Checks after a start that the committed offsets read back.
+/// Checks after a start that the committed offsets read back. An only replica syncs each commit, so
+/// that holds after a power loss too.
 pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -> Result<(), Lost> {
     let all: Vec<_> = load.with(|it| it.commits.keys().cloned().collect());
     for (group, topic, partition) in all {
@@ -147,44 +146,29 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
             continue;
         };
         let found = fetch(load, client, &group, &topic, partition).await?;
-        let now = load.now();
         let key = (group.clone(), topic.clone(), partition);
         load.with(|it| {
             let commits = it.commits.get(&key).cloned().unwrap_or_default();
             let mut allowed: Vec<Option<i64>> = commits.possible.clone();
             match commits.acked {
-                Some((offset, _)) => allowed.push(Some(offset)),
+                Some(offset) => allowed.push(Some(offset)),
                 None => {
-                    allowed.push(commits.before.and_then(|(offset, _)| offset));
+                    allowed.push(commits.before);
                     let earlier = it.earlier_commits.get(&key).into_iter().flatten();
                     allowed.extend(offsets_for(id, earlier).map(Some));
                 }
             }
-            let since = commits.acked.map(|(_, since)| since);
-            let since = since.or(commits.before.map(|(_, since)| since));
-            let is_right = match (ending, since) {
-                (Some(Ending::PowerLost { at }), Some(since)) if since + SYNCED_AFTER > at => {
-                    let earlier = it.earlier_commits.get(&key).into_iter().flatten();
-                    let mut asked = offsets_for(id, commits.asked.iter().chain(earlier));
-                    let is_asked = found.is_none_or(|found| asked.any(|offset| offset == found));
-                    is_asked && found >= commits.surely_kept(at)
-                }
-                _ => false,
-            };
-            let is_right = is_right || allowed.contains(&found);
-            if !is_right {
+            if !allowed.contains(&found) {
                 it.violation(format!(
                     "the committed offset of {key:?} is {found:?}, and {allowed:?} were committed ({ending:?})"
                 ));
             }
             let commits = it.commits.entry(key).or_default();
             *commits = Commits {
-                // Start again from the offset that was found, because a power loss may have dropped later commits.
-                settled: found.map(|it| (it, now)).into_iter().collect(),
                 acked: None,
                 possible: Vec::new(),
                 asked: std::mem::take(&mut commits.asked),
-                before: Some((found, now)),
+                before: found,
             };
         });
     }

@@ -42,24 +42,11 @@ pub fn offsets_for<'a>(
 /// The commits of one group for one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Commits {
-    pub acked: Option<(i64, Duration)>,
+    pub acked: Option<i64>,
     /// The commits since the last start that got no ack, and so may or may not be applied.
     pub possible: Vec<Option<i64>>,
     /// All commits that were ever sent.
     pub asked: Vec<SentCommit>,
     /// The offset that was read after the last start. Cleared when a later commit is acknowledged.
-    pub before: Option<(Option<i64>, Duration)>,
-    /// The offset that was read after the last start and all commits acknowledged since, each with its time.
-    pub settled: Vec<(i64, Duration)>,
-}
-
-impl Commits {
-    /// Returns the lowest offset that may be read after a power loss at `at`. Committed offsets only grow.
-    pub fn surely_kept(&self, at: Duration) -> Option<i64> {
-        let synced = self
-            .settled
-            .iter()
-            .filter(|(_, since)| *since + SYNCED_AFTER < at);
-        synced.map(|(offset, _)| *offset).max()
-    }
+    pub before: Option<i64>,
 }

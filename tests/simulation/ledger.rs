@@ -30,6 +30,8 @@ pub struct TopicRules {
     pub retention: Option<Duration>,
     /// `flush.messages=1`.
     pub is_durable: bool,
+    /// `flush.only.replica`
+    pub syncs_acks_all: bool,
     pub delete_retention: Duration,
     pub caching: Caching,
 }
@@ -79,6 +81,7 @@ pub struct Value {
     pub sent: Duration,
     /// When the value was first acknowledged or read.
     pub known_since: Duration,
+    pub is_acked_by_all: bool,
 }
 
 /// The highest offsets that any client has seen. Responses may arrive out of order, so each is checked against the marks at the time of its request.
@@ -224,6 +227,7 @@ impl Ledger {
             offset: None,
             sent,
             known_since: Duration::ZERO,
+            is_acked_by_all: false,
         };
         self.values.insert(self.next_value, value);
         self.next_value
@@ -251,9 +255,13 @@ impl Ledger {
     }
 
     /// Records that the broker has acknowledged the values at consecutive offsets from `base`.
-    pub fn acked(&mut self, now: Duration, ids: &[ValueId], base: i64) {
-        // With one replica, an acknowledged record is below the high watermark.
+    pub fn acked(&mut self, now: Duration, ids: &[ValueId], base: i64, acks: i16) {
+        // An acknowledged record is below the high watermark. With `acks=1`, it is not while the
+        // high watermark waits for the sync of an earlier batch.
+        let is_acked_by_all = acks == -1;
         if let Some(place) = ids.first().map(|id| self.values[id].place)
+            && (is_acked_by_all
+                || (self.topics.get(&place.topic)).is_some_and(|topic| !topic.rules.syncs_acks_all))
             && let Some(partition) = self.partition(place)
         {
             let end = base + ids.len() as i64;
@@ -272,6 +280,7 @@ impl Ledger {
             self.learn(now, place, offset, id, "confirmed");
             if let Some(value) = self.values.get_mut(&id) {
                 value.fate = Fate::Confirmed;
+                value.is_acked_by_all |= is_acked_by_all;
             }
         }
     }

@@ -371,6 +371,7 @@ pub fn kind_of(planted: Planted) -> Kind {
 pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
     match planted {
         Planted::AckBeforeWrite => (0, LOSS),
+        Planted::OnlyReplicaUnsynced => (0, &["lost: value", "the committed offset"]),
         Planted::FailedWriteConfirmed => (26, LOSS),
         Planted::CheckpointAhead => (0, LOSS),
         Planted::RecoveryWithoutSync => (29, LOSS),

@@ -224,7 +224,7 @@ pub async fn run_plain(load: Load) {
         for (batch, verdict) in batches.iter().zip(verdicts) {
             match verdict {
                 Verdict::Confirmed(Some(base)) => {
-                    load.with(|it| it.acked(now, &batch.ids, base));
+                    load.with(|it| it.acked(now, &batch.ids, base, acks));
                 }
                 Verdict::Refused(code) if !spoils => {
                     load.with(|it| it.violation(format!("a good batch is refused with {code}")))
@@ -256,7 +256,7 @@ pub async fn try_value(load: &Load, client: &mut Client, producer: u64, place: P
     match verdict {
         Verdict::Confirmed(Some(base)) => {
             let now = load.now();
-            load.with(|it| it.acked(now, &batch.ids, base));
+            load.with(|it| it.acked(now, &batch.ids, base, -1));
             Trial::Acked
         }
         Verdict::Gone => Trial::Gone,
@@ -362,7 +362,7 @@ async fn send_in_sequence(
                     let (ids, _) = waiting.pop_front().expect("each has one answer");
                     if let Some(base) = base {
                         let now = load.now();
-                        load.with(|it| it.acked(now, &ids, base));
+                        load.with(|it| it.acked(now, &ids, base, -1));
                     }
                     load.with(|it| it.idempotent_count += ids.len() as u64);
                     sequence.next += ids.len() as i32;

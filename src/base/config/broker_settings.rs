@@ -273,6 +273,9 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .doc("Interval at which an active partition checkpoints its recovery point. After a crash, \
              recovery scans the log from that point. A shard checkpoints earlier if recovery \
              would have to scan more than 2 GiB for it, or its share of 4 GiB for the disk."),
+    Setting::boolean("log.flush.only.replica", "true").high().online().doc(
+        "Default for the topic config flush.only.replica. It also covers committed offsets.",
+    ),
     Setting::string("log.format", "human")
         .check(Check::OneOf(&["human", "json"]))
         .doc("Format of the broker's own log output: human or json. Kafka has no such config."),

@@ -52,6 +52,7 @@ pub struct TopicConfig {
     /// `flush.messages`: fdatasync after this many records.
     pub flush_message_count: u64,
     pub flush_ms: u64,
+    pub flush_only_replica: bool,
     pub index_interval_bytes: u64,
     pub max_compaction_lag_ms: u64,
     pub max_message_bytes: usize,
@@ -155,6 +156,7 @@ impl TopicConfig {
             "file.delete.delay.ms" => self.file_delete_delay_ms = unsigned(raw)?,
             "flush.messages" => self.flush_message_count = unsigned(raw)?,
             "flush.ms" => self.flush_ms = unsigned(raw)?,
+            "flush.only.replica" => self.flush_only_replica = parse_boolean(raw)?,
             "index.interval.bytes" => self.index_interval_bytes = unsigned(raw)?,
             "max.compaction.lag.ms" => self.max_compaction_lag_ms = unsigned(raw)?,
             "max.message.bytes" => self.max_message_bytes = size(raw)?,
@@ -203,6 +205,7 @@ impl Default for TopicConfig {
             file_delete_delay_ms: 0,
             flush_message_count: 0,
             flush_ms: 0,
+            flush_only_replica: false,
             index_interval_bytes: 0,
             max_compaction_lag_ms: 0,
             max_message_bytes: 0,
@@ -317,6 +320,7 @@ mod tests {
                 }
                 "compression.type" => "zstd",
                 "corelog.record.validation" => "header",
+                "flush.only.replica" => "false",
                 "message.timestamp.type" => "LogAppendTime",
                 "min.cleanable.dirty.ratio" => "0.75",
                 "remote.log.copy.disable"

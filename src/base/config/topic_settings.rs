@@ -110,6 +110,13 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
             "Maximum time until written records are synced with fdatasync in the background. \
              Kafka's default is never. See log.flush.interval.ms.",
         ),
+    topic(Setting::boolean("flush.only.replica", "true"))
+        .synonyms(&[Synonym::of("log.flush.only.replica")])
+        .doc(
+            "Whether a leader that is alone in the ISR syncs a batch with acks=all before it \
+             acknowledges the batch. If false, a power loss can take such batches, as in Kafka. \
+             write.caching=true implies false. Kafka has no such config.",
+        ),
     topic(Setting::list("follower.replication.throttled.replicas", ""))
         .check(Check::Form(throttled_replicas::check))
         .doc(

@@ -33,9 +33,10 @@ pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
     .ms()
     .doc("Interval at which transactions that have exceeded their timeout are aborted."),
     Setting::long(DEFER_RATE, "32768").at_least(-1).doc(
-        "From this rate of transactional batches on, a partition syncs them at the commit and not \
-         one by one, so they are written once. A power loss on all its replicas then aborts its \
-         open transactions. -1 syncs each batch at any rate.",
+        "From this rate of transactional batches on, a replicated partition syncs them at the \
+         commit and not one by one, so they are written once. The first transaction of a producer \
+         is always synced. If all replicas lose power within 2 s of a deferred batch, its \
+         transaction may have to abort. -1 syncs each batch at any rate.",
     ),
     Setting::boolean(FLUSH_ENABLE, "true").doc(
         "Whether a transaction's batches, markers and records in __transaction_state are synced. \

@@ -1,10 +1,13 @@
 //! What a partition's log has lost, as its leader reports it to the coordinators. They store offsets and transactions that may refer to the
 //! lost records. The rkyv layout of these types is part of the peer protocol.
 
-use super::{ImageVersion, LeaderEpoch, Offset, TimestampMs};
+use super::{ImageVersion, LeaderEpoch, Offset, ProducerId, TimestampMs};
 
 /// The most lost tails that a replica remembers. Older ones are forgotten.
 pub const LOST_TAILS_MAX: usize = 16;
+
+/// The most `LostBatches` that a replica remembers. The oldest then become `unsynced_before`.
+pub const LOST_BATCHES_MAX: usize = 512;
 
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
@@ -25,6 +28,45 @@ pub struct LostTail {
     pub epoch: LeaderEpoch,
     /// The offset of the first record of a later epoch.
     pub end: Offset,
+}
+
+/// A crash may have taken the newest batches of one producer, because their syncs were deferred.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
+pub struct LostBatches {
+    pub producer: ProducerId,
+    /// The batches' transaction began before this version of the metadata.
+    pub before: ImageVersion,
+    /// The newest leader epoch that the batches can have.
+    pub epoch: LeaderEpoch,
+}
+
+/// Everything that a follower must report if it becomes leader.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct ReplicaLosses {
+    pub of_log: Losses,
+    pub of_producers: Vec<LostBatches>,
+}
+
+impl From<Losses> for ReplicaLosses {
+    fn from(of_log: Losses) -> Self {
+        Self {
+            of_log,
+            of_producers: Vec::new(),
+        }
+    }
 }
 
 impl Losses {

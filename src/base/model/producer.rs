@@ -3,7 +3,19 @@
 use std::fmt;
 
 /// The id of an idempotent producer (KIP-98), handed out by InitProducerId.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct ProducerId(pub i64);
 
 impl ProducerId {

@@ -30,6 +30,8 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
     ),
     ("cordoned.log.dirs", ClusterLevel::Reassignment, Some("")),
     (MIRROR_CONFIG, ClusterLevel::Mirroring, None),
+    ("flush.only.replica", ClusterLevel::SafeDefaults, None),
+    ("log.flush.only.replica", ClusterLevel::SafeDefaults, None),
     (
         "follower.replication.throttled.rate",
         ClusterLevel::Reassignment,

@@ -146,6 +146,8 @@ pub enum Planted {
     ClassicMarkerIgnored,
     /// Transactional batches and markers are acknowledged before they are synced.
     TransactionUnsynced,
+    /// A leader that is alone in the ISR acknowledges `acks=all` without a sync.
+    OnlyReplicaUnsynced,
     /// With tiered storage, a replica deletes local segments whose upload to the remote store is not committed yet.
     EvictedBeforeCommit,
     /// The garbage collection of the remote store (tiered storage) deletes nothing.
@@ -220,7 +222,7 @@ impl Planted {
         Self::LockExpiresEarly,
     ];
 
-    pub const ALL: [Self; 75] = [
+    pub const ALL: [Self; 76] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -292,6 +294,7 @@ impl Planted {
         Self::VerificationIgnored,
         Self::ClassicMarkerIgnored,
         Self::TransactionUnsynced,
+        Self::OnlyReplicaUnsynced,
         Self::EvictedBeforeCommit,
         Self::SweepKeepsGarbage,
         Self::AssignedBeforeRevoked,

@@ -2,8 +2,8 @@
 
 use super::Replica;
 use crate::fetch_waiters::WaitsForBytes;
-use corelog_base::model::losses::{Losses, LostTail};
-use corelog_base::model::{ImageVersion, LeaderEpoch, Offset, TimestampMs};
+use corelog_base::model::losses::{Losses, LostTail, ReplicaLosses};
+use corelog_base::model::{ImageVersion, LeaderEpoch, Offset, ProducerId};
 use corelog_storage::loss_marks::LossMark;
 
 /// Extends the released `Replica`.
@@ -13,18 +13,17 @@ pub trait KeepsLossMarks {
     fn loss_marks(&self) -> &[LossMark];
 
     /// Adds the losses that a leader reports. Returns whether the marks have changed.
-    fn inherit_losses(&mut self, losses: &Losses) -> bool;
+    fn inherit_losses(&mut self, losses: &ReplicaLosses) -> bool;
 
-    /// Replaces the marks that fail commits. Returns whether the marks have changed.
-    fn replace_damage(
-        &mut self,
-        found_at: Option<TimestampMs>,
-        unsynced_before: Option<ImageVersion>,
-    ) -> bool;
+    /// Replaces the marks that fail commits with those of `losses`. Returns whether the marks have changed.
+    fn replace_damage(&mut self, losses: &ReplicaLosses) -> bool;
+
+    /// Whether the log may lack a batch of the producer's transaction that began in `started_in`.
+    fn may_lack_batches(&self, producer: ProducerId, started_in: ImageVersion) -> bool;
 
     /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
     /// that the replica has fetched again from a leader do not count as lost.
-    fn losses(&self, current: LeaderEpoch) -> Losses;
+    fn losses(&self, current: LeaderEpoch) -> ReplicaLosses;
 }
 
 impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
@@ -36,45 +35,49 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         &self.loss_marks
     }
 
-    fn inherit_losses(&mut self, losses: &Losses) -> bool {
+    fn inherit_losses(&mut self, losses: &ReplicaLosses) -> bool {
         let own = self.loss_marks.clone();
         let has_tail = |tail: &LostTail| {
             (own.iter())
                 .any(|mark| matches!(*mark, LossMark::Tail(_, epoch) if epoch == tail.epoch))
         };
-        let tails = losses.tails.iter().filter(|tail| !has_tail(tail));
+        let tails = losses.of_log.tails.iter().filter(|tail| !has_tail(tail));
         let marks = &mut self.loss_marks;
         marks.extend(tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)));
-        marks.extend(losses.damaged_at.map(LossMark::Damage));
-        marks.extend(losses.damaged_at.map(LossMark::Ordered));
-        marks.extend(losses.unsynced_before.map(LossMark::Unsynced));
+        marks.extend(commit_marks(losses));
         LossMark::take_outdated(marks);
         marks.iter().any(|mark| !own.contains(mark))
     }
 
-    fn replace_damage(
-        &mut self,
-        found_at: Option<TimestampMs>,
-        unsynced_before: Option<ImageVersion>,
-    ) -> bool {
-        let fails_commits = |mark: &mut _| {
-            matches!(
-                mark,
-                LossMark::Damage(_) | LossMark::Unsynced(_) | LossMark::Ordered(_)
-            )
-        };
+    fn replace_damage(&mut self, losses: &ReplicaLosses) -> bool {
+        let fails_commits =
+            |mark: &mut _| !matches!(mark, LossMark::Tail(..) | LossMark::DefersSyncs(..));
         let mut own: Vec<_> = self.loss_marks.extract_if(.., fails_commits).collect();
+        let mut new: Vec<_> = commit_marks(losses).collect();
         own.sort_unstable();
-        let new = [
-            found_at.map(LossMark::Damage),
-            unsynced_before.map(LossMark::Unsynced),
-            found_at.map(LossMark::Ordered),
-        ];
-        self.loss_marks.extend(new.iter().flatten());
-        own.iter().ne(new.iter().flatten())
+        new.sort_unstable();
+        self.loss_marks.extend(&new);
+        own != new
     }
 
-    fn losses(&self, current: LeaderEpoch) -> Losses {
+    fn may_lack_batches(&self, producer: ProducerId, started_in: ImageVersion) -> bool {
+        // A batch after the crash has passed the sequence check, so none before it is missing.
+        let last_epoch = || {
+            let last_offset = self.producers.last_offsets().remove(&producer)?;
+            self.log.epochs().epoch_of(last_offset)
+        };
+        self.loss_marks.iter().any(|mark| match *mark {
+            LossMark::Unsynced(before) => started_in < before,
+            LossMark::Batches(lost) => {
+                lost.producer == producer
+                    && started_in < lost.before
+                    && last_epoch() <= Some(lost.epoch)
+            }
+            _ => false,
+        })
+    }
+
+    fn losses(&self, current: LeaderEpoch) -> ReplicaLosses {
         let mut losses = Losses::default();
         for &mark in &self.loss_marks {
             match mark {
@@ -82,7 +85,7 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
                 LossMark::Unsynced(before) => {
                     losses.unsynced_before = losses.unsynced_before.max(Some(before));
                 }
-                LossMark::DefersSyncs(_) | LossMark::Ordered(_) => {}
+                LossMark::DefersSyncs(..) | LossMark::Ordered(_) | LossMark::Batches(_) => {}
                 LossMark::Tail(found_at, epoch) => {
                     let end = self.end_of_epoch(epoch, current).map(|end| end.offset);
                     let end = end.filter(|end| epoch < current && *end >= Offset::ZERO);
@@ -94,6 +97,24 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
                 }
             }
         }
-        losses
+        ReplicaLosses {
+            of_log: losses,
+            of_producers: self
+                .loss_marks
+                .iter()
+                .filter_map(LossMark::lost_batches)
+                .collect(),
+        }
     }
+}
+
+/// The marks of `losses` that fail commits.
+fn commit_marks(losses: &ReplicaLosses) -> impl Iterator<Item = LossMark> {
+    let of_log = [
+        losses.of_log.damaged_at.map(LossMark::Damage),
+        losses.of_log.damaged_at.map(LossMark::Ordered),
+        losses.of_log.unsynced_before.map(LossMark::Unsynced),
+    ];
+    let of_producers = losses.of_producers.iter().copied().map(LossMark::Batches);
+    of_log.into_iter().flatten().chain(of_producers)
 }

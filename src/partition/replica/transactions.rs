@@ -45,11 +45,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.transactional_end > self.log.durable().offset
     }
 
-    /// Whether the next ack waits for an fdatasync, because of `flush.messages=1` or a transaction.
+    /// Whether the next ack waits for an fdatasync, because of `flush.messages=1`, a transaction
+    /// or a leader without followers.
     #[doc(hidden)]
     pub fn syncs_next_ack(&self) -> bool {
         let synced = self.log.marks().durable_synced().offset;
-        self.durable.syncs_next_ack(synced)
+        self.durable.syncs_next_ack(synced) || self.commit_awaits_sync()
     }
 
     /// Takes a snapshot of the producer state at the log end, which tiered storage needs to upload the segment. It is stored when the rolled

@@ -8,6 +8,7 @@
 pub(super) mod authority;
 pub(super) mod damaged_segments;
 mod deferred_syncs;
+mod deferring_producers;
 pub(super) mod health;
 pub(super) mod local_starts;
 pub(super) mod observe;

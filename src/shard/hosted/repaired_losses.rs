@@ -18,16 +18,14 @@ impl HostedPartition {
         let has_caught_up = state.isr.contains(&me) && state.isr.len() > 1;
         if let Some(damage) = self.damage_of_current_leader()
             && has_caught_up
-            && self
-                .replica_mut()
-                .replace_damage(damage.found_at, damage.unsynced_before)
+            && self.replica_mut().replace_damage(&damage.losses)
         {
             self.begin_storing_loss_marks();
         }
     }
 
     /// What this follower's leader has reported in its current epoch.
-    pub fn damage_of_current_leader(&self) -> Option<LeaderDamage> {
+    pub fn damage_of_current_leader(&self) -> Option<Rc<LeaderDamage>> {
         let epoch = self.follower()?.epoch();
         (self.replication().leader_damage()).filter(|damage| damage.epoch == epoch)
     }

@@ -1,21 +1,21 @@
 //! The state of a partition that matters only if the partition has several replicas.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 
 use crate::hosted::local_starts::LocalStarts;
-use corelog_base::model::{BrokerEpoch, ImageVersion, LeaderEpoch, NodeId, Offset, TimestampMs};
+use corelog_base::model::losses::ReplicaLosses;
+use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_metadata::{LogEnd, Partition};
 
 /// Identifies a leader's process by node id and broker epoch. The leader epoch is left out, because the high watermark of one process does
 /// not fall when it continues in a new leader epoch.
 pub type LeaderProcess = (NodeId, Option<BrokerEpoch>);
 
-/// When the leader of `epoch` last found damage in its log, as it has reported to this follower.
-#[derive(Clone, Copy)]
+/// What the leader of `epoch` has reported to this follower about its log.
 pub struct LeaderDamage {
     pub epoch: LeaderEpoch,
-    pub found_at: Option<TimestampMs>,
-    pub unsynced_before: Option<ImageVersion>,
+    pub losses: ReplicaLosses,
 }
 
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub struct Replication {
     last_subscribed_epoch: Cell<Option<LeaderEpoch>>,
     leader_epoch_end: Cell<Option<LogEnd>>,
     last_heard: Cell<Option<(LeaderProcess, Offset)>>,
-    leader_damage: Cell<Option<LeaderDamage>>,
+    leader_damage: RefCell<Option<Rc<LeaderDamage>>>,
     local_starts: LocalStarts,
 }
 
@@ -37,16 +37,20 @@ impl Replication {
         self.is_replicated.get()
     }
 
-    /// Whether `acks=1` may be acknowledged before the high watermark passes the batch. False for replication factor 1, even while the replica
-    /// moves to another broker, because such a partition must never lose an acknowledged record to a failover.
+    /// Whether `acks=1` may be acknowledged before the high watermark passes the batch. False while
+    /// a partition with replication factor 1 moves to another broker, because such a partition must
+    /// never lose an acknowledged record to a failover.
     pub fn allows_leader_acks(&self) -> bool {
         self.allows_leader_acks.get()
     }
 
     pub fn follow_metadata(&self, state: &Partition) {
         self.is_replicated.set(state.is_replicated());
-        self.allows_leader_acks
-            .set(state.replication_factor() > 1 || state.target_replicas().len() > 1);
+        self.allows_leader_acks.set(
+            !state.is_replicated()
+                || state.replication_factor() > 1
+                || state.target_replicas().len() > 1,
+        );
     }
 
     /// `unclean.leader.election.enable`
@@ -76,12 +80,12 @@ impl Replication {
         self.compacted_end.set(end);
     }
 
-    pub fn leader_damage(&self) -> Option<LeaderDamage> {
-        self.leader_damage.get()
+    pub fn leader_damage(&self) -> Option<Rc<LeaderDamage>> {
+        self.leader_damage.borrow().clone()
     }
 
     pub fn set_leader_damage(&self, damage: LeaderDamage) {
-        self.leader_damage.set(Some(damage));
+        self.leader_damage.replace(Some(Rc::new(damage)));
     }
 
     /// The leader epoch in which this replica last subscribed to a leader's batches. `None` if it has not done so since the log was opened.

@@ -69,14 +69,14 @@ impl Replies {
         needs_sync
     }
 
-    /// Acknowledges a batch to its producer. If the broker's lease has expired since the append, another leader may exist, so an acks=1 batch
-    /// instead waits for the whole ISR.
+    /// Acknowledges a batch to its producer. If the broker's lease has expired since the append, or
+    /// an only replica has begun to move, an acks=1 batch instead waits for the whole ISR.
     pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
         if partition.may_be_replaced_uncleanly(&self.context) {
             return self.refuse(token, PartitionError::NotLeader);
         }
         if token.acks() == Acks::All
-            || partition.has_lease(&self.context)
+            || partition.has_lease(&self.context) && partition.replication().allows_leader_acks()
             || Planted::LoneAckWithoutLease.is_here()
         {
             return token.answer(&self.context);

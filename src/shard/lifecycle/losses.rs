@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use corelog_base::model::losses::LostBatches;
 use corelog_base::model::{ImageVersion, LeaderEpoch, NodeId, TimestampMs};
 use corelog_io::clock::Clock;
 use corelog_io::file_error::FileError;
@@ -57,15 +58,37 @@ impl Findings {
         self.lacks_records || (self.lost_entries).is_some_and(LostEntries::may_include_transactions)
     }
 
-    /// Whether the replica has not synced each transactional batch, and may have lost some. Write caching never holds deferred batches.
-    fn may_lack_batches(&self, marks: &[LossMark], directory: &Path) -> bool {
-        let may_lack_deferred = |mark: &LossMark| {
-            matches!(*mark, LossMark::DefersSyncs(cache_id) if self.may_lack_unsynced
+    /// The marks for transactional batches that were not synced, and may be lost. Write caching
+    /// never holds deferred batches.
+    fn marks_for_unsynced(
+        &self,
+        stored: &[LossMark],
+        directory: &Path,
+        before: ImageVersion,
+        epoch: LeaderEpoch,
+    ) -> Vec<LossMark> {
+        if !self.syncs_transactions && self.may_lack_tail() {
+            return vec![LossMark::Unsynced(before)];
+        }
+        let may_lack_deferred = |cache_id| {
+            self.may_lack_unsynced
                 || self.is_cut_short
                 || self.lost_entries.is_some()
-                || !page_cache::has_survived(directory, cache_id))
+                || !page_cache::has_survived(directory, cache_id)
         };
-        !self.syncs_transactions && self.may_lack_tail() || marks.iter().any(may_lack_deferred)
+        let marks = stored.iter().filter_map(|mark| match *mark {
+            LossMark::DefersSyncs(cache_id, producer) if may_lack_deferred(cache_id) => {
+                Some(producer.map_or(LossMark::Unsynced(before), |producer| {
+                    LossMark::Batches(LostBatches {
+                        producer,
+                        before,
+                        epoch,
+                    })
+                }))
+            }
+            _ => None,
+        });
+        marks.collect()
     }
 }
 
@@ -108,8 +131,13 @@ pub(super) fn add_marks(
         if !damage.is_empty() {
             new.push(LossMark::Unsynced(versions.opened_in));
             ordered.extend(damage.into_iter().map(LossMark::Ordered));
-        } else if start.is_some_and(|findings| findings.may_lack_batches(&stored, directory)) {
-            new.push(LossMark::Unsynced(versions.registered_in));
+        } else if let Some(findings) = start {
+            new.extend(findings.marks_for_unsynced(
+                &stored,
+                directory,
+                versions.registered_in,
+                epoch,
+            ));
         }
     }
     if create(&new, directory)? && !ordered.is_empty() {
@@ -157,11 +185,8 @@ mod tests {
                 opened_in,
             });
             let marks = add_marks(directory.path(), None, LeaderEpoch(3), versions).unwrap();
-            let unsynced = marks.all.into_iter().filter_map(|mark| match mark {
-                LossMark::Unsynced(before) => Some(before.0),
-                _ => None,
-            });
-            unsynced.max()
+            let unsynced = marks.all.iter().filter_map(LossMark::unsynced_before);
+            unsynced.max().map(|before| before.0)
         };
         assert_eq!(open(5), None);
         for (at, version) in [(2_000, 10), (1_000, 20), (3_000, 30)] {

@@ -196,14 +196,17 @@ impl Roles {
                     .refuse_parked(partition, &PartitionError::NotLeader);
             }
         }
-        let min_in_sync_count = partition
-            .config()
-            .min_in_sync_count(state.replication_factor());
+        let config = partition.config();
+        let min_in_sync_count = config.min_in_sync_count(state.replication_factor());
         partition.replica_mut().lead(Leadership {
             state,
             min_in_sync_count,
             now: self.context.clock().monotonic(),
         });
+        let caches_writes = config.write_caching && !is_internal(partition.topic().as_str());
+        partition
+            .replica_mut()
+            .set_only_replica(state.isr.len() == 1 && config.flush_only_replica && !caches_writes);
         if !continues {
             self.groups.on_elected(partition);
             self.transactions.on_elected(partition);

@@ -13,7 +13,7 @@ use crate::command::{
 use crate::context::ShardContext;
 use crate::share_command::ShareCommand;
 use crate::transaction_calls::dead_letters::append_outcome_of;
-use corelog_base::model::losses::Losses;
+use corelog_base::model::losses::ReplicaLosses;
 use corelog_base::model::share_state::StateResponse;
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, ProducerEpoch, ProducerId, ShardId,
@@ -50,7 +50,8 @@ pub enum LocalCall {
     },
     ShareState(Call<Vec<GroupReply>>),
     HighWatermark(Call<Vec<ListOffsetsReply>>),
-    Losses(Call<Vec<Option<Losses>>>),
+    Losses(Call<Vec<Option<ReplicaLosses>>>),
+    ReplicaLosses(Call<Vec<Option<ReplicaLosses>>>),
     ForcedAbort(Call<Vec<Tracking>>),
     RepairRead(Call<Vec<RepairPiece>>),
     CommitSync(Call<Vec<SyncOutcome>>),
@@ -96,6 +97,9 @@ impl LocalShards {
             Request::Losses(partition) => {
                 LocalCall::Losses(self.call(shard, |reply| Command::Losses(vec![partition], reply)))
             }
+            Request::ReplicaLosses(partition) => LocalCall::ReplicaLosses(
+                self.call(shard, |reply| Command::Losses(vec![partition], reply)),
+            ),
             Request::RepairRead(read) => LocalCall::RepairRead(
                 self.call(shard, |reply| Command::RepairReads(vec![*read], reply)),
             ),
@@ -225,7 +229,12 @@ impl LocalCall {
             Self::ShareState(call) => {
                 Response::ShareState(Box::new(state_response_of(call.await.remove(0))))
             }
-            Self::Losses(call) => Response::Losses(call.await.remove(0).map(Box::new)),
+            Self::Losses(call) => {
+                Response::Losses(call.await.remove(0).map(|losses| Box::new(losses.of_log)))
+            }
+            Self::ReplicaLosses(call) => {
+                Response::ReplicaLosses(call.await.remove(0).map(Box::new))
+            }
             Self::RepairRead(call) => Response::RepairRead(Box::new(call.await.remove(0))),
             Self::CommitSync(call) => Response::CommitSync(call.await.remove(0)),
             Self::ForcedAbort(call) => Response::ForcedAbort(call.await.remove(0)),

@@ -1,7 +1,7 @@
 //! Asks the leaders of partitions what their logs have lost in crashes.
 
 use crate::transaction_calls::calls::TransactionCalls;
-use corelog_base::model::losses::Losses;
+use corelog_base::model::losses::{Losses, ReplicaLosses};
 use corelog_base::model::{ImageVersion, TopicPartition};
 use corelog_io::executor;
 use corelog_metadata::ClusterLevel;
@@ -11,15 +11,29 @@ use corelog_peer::shard_call::{Request, Response};
 const IN_FLIGHT_MAX: usize = 256;
 
 impl TransactionCalls {
+    /// The part of [`Self::replica_losses`] that concerns every group and transaction.
+    pub async fn losses(&self, partitions: &[TopicPartition]) -> Vec<Option<Losses>> {
+        let all = self.replica_losses(partitions).await.into_iter();
+        all.map(|losses| Some(losses?.of_log)).collect()
+    }
+
     /// Returns the losses of each partition, or `None` if its leader does not answer. Another broker cannot be asked below
     /// `ClusterLevel::LossReports`, so its partitions then count as having lost nothing.
-    pub async fn losses(&self, partitions: &[TopicPartition]) -> Vec<Option<Losses>> {
+    pub async fn replica_losses(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Vec<Option<ReplicaLosses>> {
+        let request = if self.context().newest_image().level() >= ClusterLevel::SafeDefaults {
+            Request::ReplicaLosses
+        } else {
+            Request::Losses
+        };
         let mut all = Vec::new();
         for chunk in partitions.chunks(IN_FLIGHT_MAX) {
             let mut all_sent = Vec::new();
             for &id in chunk {
                 all_sent.push(if self.may_ask_leader(id) {
-                    Some(self.send_to_leader(id, Request::Losses(id)).await)
+                    Some(self.send_to_leader(id, request(id)).await)
                 } else {
                     None
                 });
@@ -27,13 +41,14 @@ impl TransactionCalls {
             }
             for sent in all_sent {
                 let Some(sent) = sent else {
-                    all.push(Some(Losses::default()));
+                    all.push(Some(ReplicaLosses::default()));
                     continue;
                 };
                 all.push(match sent.response().await {
                     Some(Response::Losses(losses)) => {
-                        losses.map(|losses| self.with_ordered_damage(*losses))
+                        losses.map(|losses| self.with_ordered_damage(*losses).into())
                     }
+                    Some(Response::ReplicaLosses(losses)) => losses.map(|losses| *losses),
                     _ => None,
                 });
             }

@@ -346,8 +346,12 @@ impl Intake {
             return true;
         }
         if batch.header().attributes.is_transactional() {
-            self.transaction_sync
-                .apply(partition, batch.bytes().len(), &self.context, now);
+            self.transaction_sync.apply(
+                partition,
+                std::slice::from_ref(batch.header()),
+                &self.context,
+                now,
+            );
         }
         let held_bytes = partition.replica().log().held_bytes();
         let outcome = if partition.writer().status().is_rolling {
@@ -442,8 +446,11 @@ impl Intake {
             }
         };
         partition.writer().set_paced(false);
-        // Treat the batch as `acks=all` in two cases: with replication factor 1, and on a leader that may have been replaced. The ack then
-        // waits until the high watermark has passed the batch.
+        if confirm_at > replica.high_watermark() {
+            replica.on_batch_accepted(token.acks());
+        }
+        // The ack also waits for the high watermark while an only replica moves, and on a leader
+        // that may have been replaced.
         let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {

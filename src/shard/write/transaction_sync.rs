@@ -23,7 +23,6 @@ use corelog_partition::replica::{
     KeepsLossMarks, ProducerRefusal, SyncsTransactions, TransactionSync,
 };
 use corelog_peer::shard_call::{CommitSync, PartitionToSync, SyncOutcome};
-use corelog_storage::loss_marks::LossMark;
 
 /// The pause before the coordinators are asked again whether they know the cluster level.
 const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -72,11 +71,11 @@ impl SyncChoice {
         self.coordinators.get() == Coordinators::Confirmed
     }
 
-    /// Call this before each transactional append.
+    /// Call this before each append that has transactional batches or markers among its `headers`.
     pub fn apply(
         &self,
         partition: &Rc<HostedPartition>,
-        size_bytes: usize,
+        headers: &[RecordBatchHeader],
         context: &ShardContext,
         now: Monotonic,
     ) {
@@ -85,7 +84,7 @@ impl SyncChoice {
             .topic_by_id(partition.id().topic)
             .and_then(|topic| MirrorState::of_config(topic.overrides.get(MIRROR_CONFIG)?));
         // A replica outside the ISR may join it between a commit and its marker.
-        let is_asked_at_commit = image.level() >= ClusterLevel::LossReports
+        let is_asked_at_commit = image.level() >= ClusterLevel::SafeDefaults
             && !is_internal(partition.topic().as_str())
             && image
                 .partition(partition.id())
@@ -96,8 +95,9 @@ impl SyncChoice {
             TransactionSync::Never
         } else if is_asked_at_commit
             && partition.config().flush_message_count > 1
+            && !partition.replica().is_only_replica()
             && let Some(rate) = self.defer_bytes_per_s
-            && partition.count_transactional(size_bytes, rate, now)
+            && partition.count_transactional(headers, rate, now)
             && self.confirm_coordinators()
         {
             TransactionSync::AtCommit
@@ -118,14 +118,16 @@ pub(super) fn explain_gap(
         return why;
     };
     let losses = replica.losses(leader.epoch());
-    if !header.attributes.is_transactional() || losses.unsynced_before.is_none() {
+    let may_lack_batches = losses.of_log.unsynced_before.is_some()
+        || (losses.of_producers.iter()).any(|lost| lost.producer == header.producer_id);
+    if !header.attributes.is_transactional() || !may_lack_batches {
         return why;
     }
     let last_offset = replica
         .producers()
         .last_offsets()
         .remove(&header.producer_id);
-    if (losses.tails.iter()).any(|tail| last_offset.is_none_or(|last| last < tail.end)) {
+    if (losses.of_log.tails.iter()).any(|tail| last_offset.is_none_or(|last| last < tail.end)) {
         ProducerRefusal::SequenceLost(given)
     } else {
         why
@@ -141,6 +143,7 @@ pub async fn sync_for_commit(
     if request.partitions.is_empty() && !knows_of_commit_syncs(context) {
         return SyncOutcome::Retry;
     }
+    let producer = ProducerId(request.producer_id);
     let mut started = Vec::with_capacity(request.partitions.len());
     for asked in request.partitions {
         let Some(partition) = table
@@ -149,12 +152,10 @@ pub async fn sync_for_commit(
         else {
             return SyncOutcome::Retry;
         };
-        if may_lack_batches(&partition, request.started_in) {
+        if may_lack_batches(&partition, producer, request.started_in) {
             return SyncOutcome::Incomplete;
         }
-        let end = partition
-            .replica()
-            .end_of_transaction(ProducerId(request.producer_id));
+        let end = partition.replica().end_of_transaction(producer);
         partition.writer().sync_up_to(end);
         started.push((partition, end));
     }
@@ -187,11 +188,13 @@ fn is_as_asked(
 }
 
 /// Only the leader's log counts: an in-sync follower has the same records.
-fn may_lack_batches(partition: &HostedPartition, started_in: ImageVersion) -> bool {
-    let is_later =
-        |mark: &LossMark| matches!(*mark, LossMark::Unsynced(before) if started_in < before);
+fn may_lack_batches(
+    partition: &HostedPartition,
+    producer: ProducerId,
+    started_in: ImageVersion,
+) -> bool {
     partition.leader_epoch().is_ok()
-        && partition.replica().loss_marks().iter().any(is_later)
+        && partition.replica().may_lack_batches(producer, started_in)
         && !Planted::LostBatchesCommitted.is_here()
 }
 

@@ -150,6 +150,10 @@ pub fn run(
             "log.flush.interval.messages",
             if is_synced { "1" } else { "1000000" },
         );
+        // Otherwise a single broker would sync every batch, and never defer a sync to a commit.
+        if is_single && (seed % 4 != 3 || planted.is_some()) {
+            machine.set("log.flush.only.replica", "false");
+        }
         if has_defaults {
             machine.keep_settings(&defaults::KEPT_SETTINGS);
         }

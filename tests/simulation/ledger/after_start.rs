@@ -29,7 +29,10 @@ impl Ledger {
             let value = &self.values[id];
             let may_be_lost = match ending {
                 Some(Ending::PowerLost { at }) => {
-                    !rules.is_durable && value.known_since + SYNCED_AFTER > at
+                    let is_synced = rules.syncs_acks_all
+                        && value.is_acked_by_all
+                        && !rules.may_cache(value.sent);
+                    !rules.is_durable && !is_synced && value.known_since + SYNCED_AFTER > at
                 }
                 Some(Ending::Killed { at }) => {
                     rules.may_cache(value.sent) && value.known_since + SYNCED_AFTER > at
@@ -48,6 +51,7 @@ impl Ledger {
             let value = self.values.get_mut(id).expect("it is known");
             value.fate = Fate::Lost;
             value.offset = None;
+            value.is_acked_by_all = false;
             self.partition(place)
                 .expect("it was there")
                 .known

@@ -50,26 +50,21 @@ impl InheritedLosses {
                 .filter_map(|id| Some((id, epoch_of(id)?)))
                 .take(BATCH_MAX)
                 .unzip();
-            let reports = calls.losses(&ids).await;
-            for ((id, epoch), losses) in ids.into_iter().zip(epochs).zip(&reports) {
+            let reports = calls.replica_losses(&ids).await;
+            let lacks_report = reports.contains(&None);
+            for ((id, epoch), losses) in ids.into_iter().zip(epochs).zip(reports) {
                 let partition = member(id).filter(|_| epoch_of(id) == Some(epoch));
                 let (Some(partition), Some(losses)) = (partition, losses) else {
                     self.request(id);
                     continue;
                 };
-                let (found_at, unsynced_before) = (losses.damaged_at, losses.unsynced_before);
-                let replication = partition.replication();
-                replication.set_leader_damage(LeaderDamage {
-                    epoch,
-                    found_at,
-                    unsynced_before,
-                });
-                if partition.replica_mut().inherit_losses(losses) {
+                if partition.replica_mut().inherit_losses(&losses) {
                     partition.begin_storing_loss_marks();
                 }
+                (partition.replication()).set_leader_damage(LeaderDamage { epoch, losses });
                 done.enqueue(id);
             }
-            if reports.contains(&None) {
+            if lacks_report {
                 executor::sleep(RETRY_PAUSE).await;
             }
         }
@@ -97,7 +92,7 @@ pub fn note_missed_batches(partition: &Rc<HostedPartition>, image: &MetadataImag
     if image.level() >= ClusterLevel::LossReports
         && image.topic(TRANSACTION_STATE_TOPIC).is_some()
         && !is_internal(partition.topic().as_str())
-        && partition.replica_mut().inherit_losses(&losses)
+        && partition.replica_mut().inherit_losses(&losses.into())
     {
         partition.begin_storing_loss_marks();
     }

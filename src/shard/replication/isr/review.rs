@@ -276,6 +276,10 @@ impl IsrReview {
                 PartitionError::TimedOut,
             ),
         };
+        drop(replica);
+        if !tokens.is_empty() {
+            partition.on_acks_failed();
+        }
         tokens
             .into_iter()
             .for_each(|it| self.replies.refuse(it, why.clone()));

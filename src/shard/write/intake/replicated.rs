@@ -35,13 +35,9 @@ impl Intake {
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
-            let transactional = run
-                .headers
-                .iter()
-                .filter(|header| header.attributes.is_transactional());
-            if let bytes @ 1.. = transactional.map(|header| header.size_bytes()).sum() {
+            if (run.headers.iter()).any(|header| header.attributes.is_transactional()) {
                 self.transaction_sync
-                    .apply(partition, bytes, &self.context, now);
+                    .apply(partition, &run.headers, &self.context, now);
             }
             let held_bytes = partition.replica().log().held_bytes();
             self.counting_memory(&mut partition.replica_mut(), |replica| {

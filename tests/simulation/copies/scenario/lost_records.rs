@@ -3,11 +3,13 @@
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::time::Duration;
 
 use corelog_base::model::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::{Attributes, CRC_COVERS_FROM};
 use corelog_io::clock::Clock;
+use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_io::simulation::{NodeId, PowerLoss};
 
@@ -39,10 +41,19 @@ const CLOCK_SHIFT_MS: i64 = 200_000;
 /// What EndTxn 3 returns for a transaction that may have lost batches.
 const REFUSED: ResponseError = ResponseError::UnknownProducerId;
 
-type Producer = (ProducerId, ProducerEpoch);
+const STEADY_BATCH_COUNT: i32 = 15;
+const STEADY_PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy)]
+struct Producer {
+    /// The transactional id.
+    name: &'static str,
+    id: ProducerId,
+    epoch: ProducerEpoch,
+}
 
 impl Scenario {
-    /// Three seeds in five. The seeds that are pinned for planted faults run without this step.
+    /// Four seeds in five. The seeds that are pinned for planted faults run without this step.
     pub(super) fn lose_records_of_only_replica(
         &mut self,
         seed: u64,
@@ -50,23 +61,61 @@ impl Scenario {
     ) -> Option<()> {
         type Step = fn(&mut Scenario, usize) -> Option<()>;
 
-        let (step, replica_count): (Step, _) = match (planted, seed % 10) {
-            (None, 2 | 7) => (Self::lose_records_below_commit, 1),
-            (None, 3 | 8) => (Self::lose_batch_of_transaction, 1),
-            (None, 4) => (Self::lose_unsynced_batch, 1),
-            (None, 9) => (
-                Self::lose_unsynced_batch,
-                self.load.image().nodes().brokers().count().min(3) as i16,
+        let broker_count = self.load.image().nodes().brokers().count() as i16;
+        let (step, replica_count, flush_only_replica): (Step, _, _) = match (planted, seed % 10) {
+            (None, 0) => (Self::keep_records_of_only_replica, 1, "true"),
+            (None, 5) => (
+                Self::keep_records_of_only_replica,
+                broker_count.min(2),
+                "true",
             ),
+            (None, 2 | 7) => (Self::lose_records_below_commit, 1, "false"),
+            (None, 3 | 8) => (Self::lose_batch_of_transaction, 1, "false"),
+            (None, 4) => (Self::lose_unsynced_batch, 1, "false"),
+            (None, 9) => (Self::lose_unsynced_batch, broker_count.min(3), "false"),
             _ => return Some(()),
         };
-        let never_synced = [("flush.ms", "3600000"), ("flush.messages", "1000000")];
-        self.create_side_topic(NAME, replica_count, &never_synced)?;
+        let configs = [
+            ("flush.ms", "3600000"),
+            ("flush.messages", "1000000"),
+            ("flush.only.replica", flush_only_replica),
+        ];
+        self.create_side_topic(NAME, replica_count, &configs)?;
         let image = self.load.image();
         let at = image.topic(NAME)?.partitions[0].replicas[0].0 as usize;
         // A move between disks would sync the records that the step wants to lose.
         self.without_moves(|scenario| step(scenario, at))?;
         self.delete_side_topic(NAME)
+    }
+
+    /// A leader whose followers are gone loses its power right after its last ack.
+    fn keep_records_of_only_replica(&mut self, _: usize) -> Option<()> {
+        let state = self.load.image().topic(NAME)?.partitions[0].clone();
+        let leader = state.leader?;
+        for follower in state.replicas.iter().filter(|node| **node != leader) {
+            self.harmed.borrow_mut().insert(follower.0 as usize);
+            self.stage.kill(follower.0 as usize);
+        }
+        let last = Rc::new(Cell::new(None));
+        let acknowledged = last.clone();
+        let written = self.spawn(|load| async move {
+            for _ in 0..RECORD_COUNT {
+                acknowledged.set(Some(append(&load).await));
+            }
+        });
+        let what = "an only replica acknowledges";
+        (self.stage).expect(what, RECOVERS_WITHIN_MS, |_| written.is_finished())?;
+        self.harmed.borrow_mut().insert(leader.0 as usize);
+        self.stage.lose_power(leader.0 as usize);
+        self.heal()?;
+        let checked = self.spawn(move |load| async move {
+            let next = append(&load).await;
+            assert!(
+                Some(next) > last.get(),
+                "an only replica has lost acknowledged records"
+            );
+        });
+        self.finish("the log continues", vec![checked])
     }
 
     /// The records are not synced. The group must continue with the first new record, whether its commit precedes the power loss or is
@@ -123,11 +172,13 @@ impl Scenario {
         clock.set_wall(TimestampMs(clock.now().0 + by_ms));
     }
 
-    /// A transaction outlasts the kill of its leader, and a power loss that spares a replica. After a power loss on all replicas it is aborted.
+    /// A transaction with deferred batches outlasts the kill of its leader, and a power loss that
+    /// spares a replica. After a power loss on all replicas it is aborted. A transaction that has
+    /// rested beside it commits, and so does the first one of a producer.
     fn lose_unsynced_batch(&mut self, at: usize) -> Option<()> {
         let image = self.load.image();
         let replicas = &image.topic(NAME)?.partitions[0].replicas;
-        let producer = self.begin_unsynced_transaction()?;
+        let producer = self.begin_unsynced_transaction(NAME)?;
         self.stage.kill(at);
         self.heal()?;
         self.expect_commit(producer, Ok(()))?;
@@ -139,7 +190,9 @@ impl Scenario {
                         .topic(NAME)
                         .is_some_and(|topic| topic.partitions[0].isr.len() == replicas.len())
                 })?;
-            let producer = self.begin_unsynced_transaction()?;
+            let rested = self.begin_unsynced_transaction("rested")?;
+            self.stage.run_for(2_000)?;
+            let producer = self.begin_unsynced_transaction(NAME)?;
             for replica in &replicas[..count] {
                 self.harmed.borrow_mut().insert(replica.0 as usize);
                 self.stage.lose_power(replica.0 as usize);
@@ -147,9 +200,16 @@ impl Scenario {
             self.heal()?;
             let is_whole = count < replicas.len();
             self.expect_commit(producer, is_whole.then_some(()).ok_or(REFUSED))?;
+            self.expect_commit(rested, Ok(()))?;
         }
-        let producer = self.begin_transaction()?;
-        self.expect_commit(producer, Ok(()))
+        let first = self.begin_transaction()?;
+        self.write_steadily(first)?;
+        for replica in replicas {
+            self.harmed.borrow_mut().insert(replica.0 as usize);
+            self.stage.lose_power(replica.0 as usize);
+        }
+        self.heal()?;
+        self.expect_commit(first, Ok(()))
     }
 
     /// A small transaction outlasts a remount, but must not commit after a salvage, although the clock was set back.
@@ -203,35 +263,58 @@ impl Scenario {
         (self.stage.world).with_files(host, |files| replica_path(&files, DIRECTORY))
     }
 
-    /// The replicas sync the first batch that they get, and meanwhile create the mark that lets them defer the next.
-    fn begin_unsynced_transaction(&mut self) -> Option<Producer> {
-        self.begin_transaction()?;
-        self.stage.run_for(1_000)?;
-        self.begin_transaction()
+    /// The replicas defer only from a producer's second transaction on, and once its mark is stored.
+    fn begin_unsynced_transaction(&mut self, name: &'static str) -> Option<Producer> {
+        let producer = self.begin_transaction_of(name)?;
+        self.expect_commit(producer, Ok(()))?;
+        let added = self.spawn(move |load| async move { add_partition(&load, producer).await });
+        self.finish("a transaction begins", vec![added])?;
+        self.write_steadily(producer)?;
+        Some(producer)
+    }
+
+    /// Continues after the producer's first batch, for longer than a replica needs to defer.
+    fn write_steadily(&mut self, producer: Producer) -> Option<()> {
+        let written = self.spawn(move |load| async move {
+            for sequence in 1..=STEADY_BATCH_COUNT {
+                executor::sleep(STEADY_PAUSE).await;
+                send(&load, producer, Sequence(sequence)).await;
+            }
+        });
+        self.finish("a transaction grows", vec![written])
     }
 
     fn begin_transaction(&mut self) -> Option<Producer> {
+        self.begin_transaction_of(NAME)
+    }
+
+    fn begin_transaction_of(&mut self, name: &'static str) -> Option<Producer> {
         let producer = Rc::new(Cell::new(None));
         let result = producer.clone();
-        let begun = self.spawn(|load| async move { result.set(Some(begin(&load).await)) });
+        let begun =
+            self.spawn(move |load| async move { result.set(Some(begin(&load, name).await)) });
         self.finish("a transaction begins", vec![begun])?;
         producer.get()
     }
 
     fn expect_commit(
         &mut self,
-        (id, epoch): Producer,
+        Producer { name, id, epoch }: Producer,
         expected: Result<(), ResponseError>,
     ) -> Option<()> {
         let ended = self.spawn(move |load| async move {
             let request = EndTxnRequest::default()
-                .with_transactional_id(TransactionalId(text(NAME)))
+                .with_transactional_id(TransactionalId(text(name)))
                 .with_producer_id(id.0.into())
                 .with_producer_epoch(epoch.0)
                 .with_committed(true);
-            let mut coordinator = Coordinator::of_transactions(text(NAME));
+            let mut coordinator = Coordinator::of_transactions(text(name));
             let ended = coordinator.insist(&load, 3, &request, |response| response.error_code);
-            assert_eq!(ended.await.map(drop), expected, "the outcome of a commit");
+            assert_eq!(
+                ended.await.map(drop),
+                expected,
+                "the outcome of the commit of {name}"
+            );
         });
         self.finish("a transaction ends", vec![ended])
     }
@@ -245,37 +328,44 @@ async fn append(load: &Load) -> i64 {
     side_topic::produce(load, NAME, None, one_record()).await
 }
 
-async fn begin(load: &Load) -> Producer {
-    let (name, mut coordinator) = (
-        TransactionalId(text(NAME)),
-        Coordinator::of_transactions(text(NAME)),
-    );
+async fn begin(load: &Load, name: &'static str) -> Producer {
     let request = InitProducerIdRequest::default()
-        .with_transactional_id(Some(name.clone()))
+        .with_transactional_id(Some(TransactionalId(text(name))))
         .with_transaction_timeout_ms(600_000);
+    let mut coordinator = Coordinator::of_transactions(text(name));
     let granted = coordinator.insist(load, 4, &request, |response| response.error_code);
     let granted = granted.await.expect("a new producer starts");
+    let producer = Producer {
+        name,
+        id: ProducerId(granted.producer_id.0),
+        epoch: ProducerEpoch(granted.producer_epoch),
+    };
+    add_partition(load, producer).await;
+    send(load, producer, Sequence::FIRST).await;
+    producer
+}
+
+async fn add_partition(load: &Load, Producer { name, id, epoch }: Producer) {
     let topic = AddPartitionsToTxnTopic::default()
         .with_name(topic_name(NAME))
         .with_partitions(vec![0]);
     let request = AddPartitionsToTxnRequest::default()
-        .with_v3_and_below_transactional_id(name.clone())
-        .with_v3_and_below_producer_id(granted.producer_id)
-        .with_v3_and_below_producer_epoch(granted.producer_epoch)
+        .with_v3_and_below_transactional_id(TransactionalId(text(name)))
+        .with_v3_and_below_producer_id(id.0.into())
+        .with_v3_and_below_producer_epoch(epoch.0)
         .with_v3_and_below_topics(vec![topic]);
+    let mut coordinator = Coordinator::of_transactions(text(name));
     let added = coordinator.insist(load, 3, &request, |response| {
         response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
     });
     added.await.expect("the partition is added");
-    let (id, epoch) = (
-        ProducerId(granted.producer_id.0),
-        ProducerEpoch(granted.producer_epoch),
-    );
+}
+
+async fn send(load: &Load, Producer { name, id, epoch }: Producer, sequence: Sequence) {
     let batch = one_record()
-        .producer(id, epoch, Sequence::FIRST)
+        .producer(id, epoch, sequence)
         .attributes(Attributes(0).with_transactional());
-    side_topic::produce(load, NAME, Some(name), batch).await;
-    (id, epoch)
+    side_topic::produce(load, NAME, Some(TransactionalId(text(name))), batch).await;
 }
 
 async fn commit_offset(load: &Load, offset: i64, epoch: LeaderEpoch) {

@@ -200,7 +200,11 @@ impl ControllerExecutor {
     }
 
     async fn tick(self: Rc<Self>) {
-        while let Some(interval) = self.update(Controller::tick) {
+        let tick = |controller: &mut Controller, now| {
+            controller.compare_clocks(&self.clock);
+            controller.tick(now)
+        };
+        while let Some(interval) = self.update(tick) {
             self.network
                 .borrow_mut()
                 .close_unused(self.clock.monotonic());

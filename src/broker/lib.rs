@@ -7,6 +7,7 @@
 //! After a crash: the next startup finds the data directory as `storage` and `controller` left it.
 
 mod bootstrap_name;
+mod clock_file;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;

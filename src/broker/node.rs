@@ -36,6 +36,7 @@ use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::runtime::PartitionsAtStart;
 use corelog_tiering::Store;
 
+use super::clock_file::ClockFile;
 use super::controller_executor::{ControllerExecutor, ControllerInputs};
 use super::log_start::LogStart;
 use super::node_lifecycle::{NodeLifecycle, Service, StartedShards};
@@ -193,11 +194,12 @@ impl JoiningNode {
         };
         let probe =
             disk_probe::DiskProbe::of_home(&parts.config, parts.cluster.clone(), clock.clone());
+        let clock_file = ClockFile::open(&parts.config, parts.cluster.clock(), &clock);
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
                 futures_lite::future::or(
                     lifecycle.run(&ControllerExecutor::start(inputs)),
-                    probe.run(),
+                    futures_lite::future::or(probe.run(), clock_file.run()),
                 )
                 .await;
                 // The shards send commands to this executor, so it runs until the process exits.

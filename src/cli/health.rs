@@ -47,7 +47,8 @@ Verdicts:
 
 In JSON, each entry of problems has a kind, a summary, nodes, partitions and remedies. A partition is listed only under its worst problem, and a \
 replica that a move is adding does not count as missing. The kinds are:
-  degraded     under_replicated, follower_unavailable, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict
+  degraded     under_replicated, follower_unavailable, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict,
+               unknown_logs
   unavailable  offline, unverified_leader, under_min_isr, leader_unavailable, no_controller, damaged_records
 
 A problem also has replicas if brokers say why theirs cannot serve requests, each with a broker, topic, partition, detail and reason: \
@@ -58,7 +59,7 @@ awaits_replica or lost. The state repairing is only a warning. unchecked_brokers
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
 been failing for 10 seconds or due for 5 minutes, even if they have another problem. The warning store_read_only names a broker with \
-remote.storage.read.only.
+remote.storage.read.only, and wrong_clock one that does not trust its clock.
 
 With --can-stop, the kind says what a stop would cause:
   at_min_isr            a partition would be below min.insync.replicas
@@ -260,6 +261,12 @@ fn add_damage(
             Some(found) => {
                 all.damaged.extend(found.damaged);
                 all.unavailable.extend(found.unavailable);
+                if let Some(logs) = &found.unknown_logs {
+                    report.add_unknown_logs(broker.node, logs);
+                }
+                if let Some(clock) = found.wrong_clock {
+                    report.add_wrong_clock(broker.node, clock);
+                }
             }
             None => report.unchecked_brokers.push(broker.node.0),
         }

@@ -12,9 +12,12 @@ use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
 use corelog_base::protocol::own_tags::{
-    DAMAGED_RECORDS, REMOTE_BYTES, REPLICA_SHARDS, STORE_FAULT, UNAVAILABLE_REPLICAS,
+    DAMAGED_RECORDS, REMOTE_BYTES, REPLICA_SHARDS, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS,
+    WRONG_CLOCK,
 };
-use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
+use corelog_metadata::health::{
+    DamagedRecords, StoreFault, UnavailableReplica, UnknownLogs, WrongClock,
+};
 use corelog_metadata::shards::ShardReport;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -168,6 +171,8 @@ pub struct ReplicaFaults {
     pub damaged: Vec<DamagedRecords>,
     /// Apache Kafka, and Corelog up to 0.4.0, report none.
     pub unavailable: Vec<UnavailableReplica>,
+    pub unknown_logs: Option<UnknownLogs>,
+    pub wrong_clock: Option<WrongClock>,
 }
 
 pub fn replica_faults(
@@ -198,6 +203,8 @@ pub fn replica_faults(
         Ok(ReplicaFaults {
             damaged,
             unavailable,
+            unknown_logs: UnknownLogs::decode(&text(UNKNOWN_LOGS)),
+            wrong_clock: WrongClock::decode(&text(WRONG_CLOCK)),
         })
     })
 }

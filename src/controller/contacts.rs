@@ -8,7 +8,7 @@ use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{Member, Nodes};
-use corelog_peer::{DiskTrouble, Heartbeat, Identity, Refusal};
+use corelog_peer::{ClockReport, DiskTrouble, Heartbeat, Identity, Refusal};
 
 /// A process that was heard from within this time counts as running, and keeps its node id if another process claims the id.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
@@ -36,6 +36,8 @@ pub(super) struct Contact {
     pub heard_at: Monotonic,
     /// The latest heartbeat and its arrival time.
     pub heartbeat: Option<(Heartbeat, Monotonic)>,
+    /// The latest report of the node's clock, and its arrival time.
+    pub clock: Option<(ClockReport, Monotonic)>,
     /// The process has exited.
     pub is_gone: bool,
     /// The incarnation of another process that claims the same node id, and when that process was first heard.
@@ -80,6 +82,7 @@ impl Contact {
             known_since: now,
             heard_at: now,
             heartbeat: None,
+            clock: None,
             is_gone: false,
             rival: None,
             welcome_at: now,
@@ -172,6 +175,12 @@ impl Contacts {
         )) = before
         {
             self.heartbeat_gap_max = self.heartbeat_gap_max.max(now.since(at));
+        }
+    }
+
+    pub fn note_clock(&mut self, node: NodeId, report: ClockReport, now: Monotonic) {
+        if let Some(contact) = self.by_node.get_mut(&node) {
+            contact.clock = Some((report, now));
         }
     }
 

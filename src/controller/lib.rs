@@ -12,6 +12,8 @@ mod action;
 mod admission;
 mod broker_faults;
 mod client;
+mod clock;
+mod clock_exchange;
 mod command;
 mod contacts;
 mod disconnects;
@@ -32,11 +34,13 @@ mod quorum;
 mod released_names;
 mod requests;
 mod state;
+mod unknown_logs;
 mod view;
 mod witnesses;
 
 pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};
+pub use clock::{ClockMemory, ClockWatch};
 #[doc(hidden)]
 pub use command::RestoredTopic;
 pub use command::{
@@ -68,4 +72,5 @@ pub use plan::{
     SCRAM_USERS_MAX,
 };
 pub use state::Controller;
+pub use unknown_logs::UnknownLogsWatch;
 pub use view::{ClusterView, ClusterWatch};

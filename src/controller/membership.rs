@@ -82,6 +82,11 @@ impl Membership {
         &self.quorum
     }
 
+    /// The node's config, with the dynamic configs applied.
+    pub fn config(&self) -> &BrokerConfig {
+        &self.basis.config
+    }
+
     pub fn nodes(&self) -> &Nodes {
         self.basis.image.nodes()
     }

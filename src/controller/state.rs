@@ -1,12 +1,12 @@
 //! The top-level state machine of one node's controller. It takes events and the current time, and returns the actions to perform.
 
-use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::action::Action;
 use super::admission::{Admission, Standing};
+use super::clock_exchange::ClockExchange;
 use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::disk_health::{DiskMonitor, relay_image};
@@ -19,17 +19,16 @@ use super::quorum::{Quorum, TICK, check_snapshot};
 use super::view::{ClusterView, ClusterWatch};
 use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::model::BrokerEpoch;
-use corelog_io::clock::Monotonic;
+use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::random;
-use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, QuorumRole, Registration};
+use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration};
 use corelog_peer::{
     Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
 };
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+mod heartbeats;
 
-/// How often a node that cannot finish starting logs what it is waiting for.
-const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// One node's controller. Its invariants are checked before any action leaves it:
 /// - The node has a cluster id exactly if it is a cluster member (`Stage::Member`).
@@ -43,6 +42,7 @@ pub struct Controller {
     admission: Admission,
     contacts: Contacts,
     disk: DiskMonitor,
+    clocks: ClockExchange,
     heartbeat: Heartbeat,
     heartbeat_at: Monotonic,
     /// The Raft leader's address as reported by another node. It is needed because the leader may not be among the voters that this node knows.
@@ -101,6 +101,7 @@ impl Controller {
             config,
             stage,
             contacts: Contacts::default(),
+            clocks: ClockExchange::default(),
             heartbeat: Heartbeat::default(),
             heartbeat_at: now,
             leader_hint: None,
@@ -190,6 +191,16 @@ impl Controller {
         } else {
             TICK
         }
+    }
+
+    /// Compares this node's wall clock with the other members'. Call this with each tick.
+    pub fn compare_clocks(&mut self, clock: &Clock) {
+        let (config, nodes) = match &self.stage {
+            Stage::Member(membership) => (membership.config(), Some(membership.nodes())),
+            Stage::Empty(_) | Stage::Entering(..) => (&self.config, None),
+        };
+        let watch = self.watch.clock();
+        (self.clocks).compare(watch, clock, config, nodes, &self.contacts);
     }
 
     pub fn on_peer(&mut self, event: PeerEvent<'_>, now: Monotonic) -> Result<(), ControllerError> {
@@ -284,6 +295,7 @@ impl Controller {
         }
         if now >= self.heartbeat_at {
             self.send_heartbeats(now);
+            (self.clocks).report_if_due(self.me.node, &self.contacts, now, &mut self.actions);
             self.log_startup_wait(now);
         }
         if let Some(view) = self.view(now) {
@@ -374,6 +386,10 @@ impl Controller {
             (PeerMessage::Propose(proposal), Stage::Member(it)) => {
                 it.on_proposal(from, proposal)?
             }
+            (PeerMessage::Clock(report), _) => {
+                self.contacts.note_clock(from.node, report, now);
+                self.clocks.on_report(now);
+            }
             (PeerMessage::DiskQuestion, _) => self.watch.healing().on_question(&from.address),
             (PeerMessage::DiskReport(report), Stage::Member(membership)) => {
                 if let Some((healer, _)) = membership.healer() {
@@ -402,6 +418,10 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), Refusal> {
         self.contacts.note_heartbeat(from.node, heartbeat, now);
+        if heartbeat.serves_in.is_none() {
+            self.actions
+                .extend(self.clocks.report_to(&from.address, now));
+        }
         let answer = match &self.stage {
             Stage::Empty(_) => self.admission.answer(from),
             Stage::Entering(..) => return Ok(()),
@@ -495,81 +515,6 @@ impl Controller {
             self.stage = Stage::Entering(save, image);
         }
         Ok(())
-    }
-
-    /// Sends a heartbeat to all voters, so that the next Raft leader knows immediately which nodes are gone. While the cluster level (metadata
-    /// version) can rise, all nodes get one, so that any broker can check an UpdateFeatures request against every node's supported levels.
-    fn send_heartbeats(&mut self, now: Monotonic) {
-        self.heartbeat_at = now + HEARTBEAT_INTERVAL;
-        self.heartbeat.version = self
-            .quorum()
-            .map(|it| it.image().version())
-            .unwrap_or_default();
-        self.heartbeat.sent_ns = now.as_ns();
-        if let Stage::Member(it) = &mut self.stage {
-            // Skip the check for a hung disk during startup. The check does not count log recovery's I/O as progress, so a disk that is
-            // only busy with recovery could look hung.
-            if !self.is_starting {
-                let (contacts, actions) = (&mut self.contacts, &mut self.actions);
-                self.disk.check(&self.me, it, contacts, now, actions);
-            }
-            it.on_heard(
-                &self.me,
-                &it.heard(&self.me, self.heartbeat, &self.contacts, now),
-                now,
-            );
-        }
-        let mut addresses: BTreeSet<_> = self
-            .admission
-            .addresses()
-            .iter()
-            .cloned()
-            .chain(self.leader_hint.take())
-            .collect();
-        if let Some(membership) = self.membership() {
-            let can_rise = membership.nodes().level().number() < self.me.levels.newest;
-            addresses.extend(
-                membership
-                    .nodes()
-                    .members()
-                    .filter(|member| can_rise || member.seat == QuorumRole::Voter)
-                    .filter(|it| it.directory != self.me.directory)
-                    .map(|it| it.address.clone()),
-            );
-            addresses.extend(
-                membership
-                    .leader(&self.contacts, now)
-                    .map(|(_, at)| at.clone()),
-            );
-        }
-        addresses.remove(&self.me.address);
-        let heartbeat = self.disk.restrict(self.heartbeat);
-        self.actions.extend(
-            addresses
-                .into_iter()
-                .map(|to| Action::Send(to, PeerMessage::Heartbeat(heartbeat))),
-        );
-    }
-
-    fn log_startup_wait(&mut self, now: Monotonic) {
-        // Do not log "waiting" while the broker is registered but not serving yet: it is recovering its logs, and recovery logs its own progress.
-        if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
-            self.waiting_logged_at = now;
-        }
-        if !self.is_starting || now.since(self.waiting_logged_at) < WAITING_LOG_INTERVAL {
-            return;
-        }
-        self.waiting_logged_at = now;
-        if self.quorum().and_then(Quorum::leader).is_some() {
-            if self.me.epoch.is_none() {
-                tracing::warn!("waiting for the controller to register this node");
-            }
-            return;
-        }
-        if self.me.cluster.is_some() {
-            return tracing::warn!("waiting for a majority of the voters to elect a controller");
-        }
-        tracing::warn!("{}", self.admission.awaited(&self.me, now));
     }
 
     fn send(&mut self, to: &Identity, message: PeerMessage) {

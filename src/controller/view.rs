@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 
+use super::clock::ClockWatch;
 use super::disconnects::Disconnects;
 use super::disk_health::DiskHealth;
 use super::healing::HealingWatch;
 use super::lease::Grant;
+use super::unknown_logs::UnknownLogsWatch;
 use corelog_base::model::NodeId;
 use corelog_io::tls::ServerTls;
 use corelog_metadata::{DirectoryId, MetadataImage};
@@ -48,6 +50,8 @@ pub struct ClusterWatch {
     disconnects: Disconnects,
     disk_health: DiskHealth,
     healing: HealingWatch,
+    clock: ClockWatch,
+    unknown_logs: UnknownLogsWatch,
     listener_tls: Arc<[Arc<ServerTls>]>,
     peer_transport: PeerTransport,
 }
@@ -95,6 +99,15 @@ impl ClusterWatch {
 
     pub fn healing(&self) -> &HealingWatch {
         &self.healing
+    }
+
+    #[inline]
+    pub fn clock(&self) -> &ClockWatch {
+        &self.clock
+    }
+
+    pub fn unknown_logs(&self) -> &UnknownLogsWatch {
+        &self.unknown_logs
     }
 
     pub fn refusals(&self) -> &RefusalCounts {

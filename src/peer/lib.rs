@@ -7,6 +7,7 @@
 //! After a crash: no state here survives.
 
 mod acceptor;
+mod clock_report;
 mod disk_report;
 mod disk_trouble;
 mod eviction;
@@ -28,6 +29,7 @@ mod tagged_fields;
 pub mod transaction_message;
 mod transport;
 
+pub use clock_report::ClockReport;
 pub use disk_report::DiskReport;
 pub use disk_trouble::DiskTrouble;
 pub use flow::{Flow, Inflow, Outflow, UntilEnd};

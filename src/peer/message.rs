@@ -1,6 +1,7 @@
 //! Defines the messages between the controllers of two nodes. The rkyv layout of these types is the wire format, so existing types
 //! never change. A new message is a last variant that does not enlarge `PeerMessage`, and names its cluster level in `PeerMessage::level`.
 
+use super::clock_report::ClockReport;
 use super::disk_report::DiskReport;
 use super::disk_trouble::DiskTrouble;
 use super::refusal::Refusal;
@@ -23,6 +24,7 @@ pub enum PeerMessage {
     DiskQuestion,
     DiskReport(DiskReport),
     DiskTrouble(DiskTrouble),
+    Clock(ClockReport),
 }
 
 impl PeerMessage {
@@ -37,6 +39,7 @@ impl PeerMessage {
             | Self::Propose(_) => ClusterLevel::Replication,
             Self::DiskQuestion | Self::DiskReport(_) => ClusterLevel::Reassignment,
             Self::DiskTrouble(_) => ClusterLevel::DiskFaults,
+            Self::Clock(_) => ClusterLevel::SafeDefaults,
         }
     }
 }

@@ -4,7 +4,6 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
@@ -13,7 +12,6 @@ use crate::lost_objects::LostObjects;
 use crate::memory_share::{CacheLoans, MemoryShare};
 use crate::partition_queue::PartitionQueue;
 use crate::pinned_buffers::PinnedBuffers;
-use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
 use crate::send_turns::SendTurns;
 use crate::shared_budgets::{Reservation, SharedBudgets};
@@ -96,7 +94,8 @@ impl ShardSetup {
 pub struct ShardContext {
     router: Router,
     clock: Clock,
-    retention_clock: RefCell<RetentionClock>,
+    /// The jumps of the wall clock that the metrics have counted.
+    clock_step_count: Cell<u64>,
     metrics: ShardMetrics,
     config: RefCell<Arc<BrokerConfig>>,
     image: RefCell<Arc<MetadataImage>>,
@@ -153,7 +152,7 @@ impl ShardContext {
             reviews: PartitionQueue::default(),
             repairs: PartitionQueue::default(),
             lost_objects: LostObjects::default(),
-            retention_clock: RefCell::default(),
+            clock_step_count: Cell::new(0),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
             log_dirs,
@@ -339,12 +338,7 @@ impl ShardContext {
     }
 
     pub(super) fn renew_lease(&self) {
-        self.lease
-            .renew(self.newest_image.borrow().version(), self.clock.monotonic());
-    }
-
-    pub(super) fn no_election_possible(&self) -> bool {
-        self.lease.no_election_possible()
+        self.lease.renew(self.newest_image.borrow().version());
     }
 
     /// The number of in-sync replicas, including the leader. While the controller quorum is lost, the ISR cannot shrink, so disconnected
@@ -430,10 +424,9 @@ impl ShardContext {
         &self.follower_reads
     }
 
-    /// The current time for computing ages, as retention does. It ignores forward jumps of the wall clock; see [`RetentionClock`].
+    /// The current time for computing ages, as retention does. One wrong clock cannot advance it.
     pub(super) fn judging_time(&self) -> TimestampMs {
-        self.watch_clock();
-        self.retention_clock.borrow().judging()
+        self.cluster().clock().judging(self.clock())
     }
 
     pub(super) fn producer_expiry(&self) -> Expiry {
@@ -444,50 +437,22 @@ impl ShardContext {
         }
     }
 
-    /// The current time, for a timestamp whose age is computed later. It ignores backward jumps of the wall clock.
+    /// The current time, for a timestamp whose age is computed later. One wrong clock cannot set it back.
     pub(super) fn stamping_time(&self) -> TimestampMs {
-        self.watch_clock();
-        self.append_time()
+        self.cluster().clock().stamping(self.clock())
     }
 
-    /// Like `stamping_time`, but does not check for a clock jump itself. It relies on the check in the last housekeeping tick.
     pub(super) fn append_time(&self) -> TimestampMs {
-        self.retention_clock.borrow().stamping(self.clock().now())
+        self.stamping_time()
     }
 
-    /// Checks whether the wall clock has jumped relative to the monotonic clock.
-    pub(super) fn watch_clock(&self) {
-        let hold = Duration::from_millis(self.config().clock_jump_hold_ms);
-        let (wall, monotonic) = (self.clock().now(), self.clock().monotonic());
-        let mut retention_clock = self.retention_clock.borrow_mut();
-        let step = retention_clock.observe(wall, monotonic, hold);
-        let held_ms = retention_clock.held_ms();
-        self.metrics().set_gauge(Gauge::ClockHeldMs, held_ms);
-        let Some(step) = step else {
-            return;
-        };
-        self.metrics().count(Counter::ClockSteps, 1);
-        if !self.is_first() {
-            return;
-        }
-        match step {
-            ClockStep::Ahead { ms } => tracing::warn!(
-                step_ms = ms,
-                held_ms,
-                "the wall clock jumped forward; time-based retention ignores the jump for \
-                 log.retention.clock.jump.hold.ms or until the broker restarts; correct the clock \
-                 if it is wrong"
-            ),
-            ClockStep::Back { ms } => {
-                tracing::warn!(step_ms = ms, held_ms, "the wall clock jumped backward")
-            }
-            ClockStep::Believed { ms } => {
-                tracing::warn!(
-                    step_ms = ms,
-                    "time-based retention follows the wall clock again"
-                );
-            }
-        }
+    pub(super) fn publish_clock_metrics(&self) {
+        let watch = self.cluster().clock();
+        let step_count = watch.step_count();
+        let new_count = step_count - self.clock_step_count.replace(step_count);
+        self.metrics().count(Counter::ClockSteps, new_count);
+        self.metrics()
+            .set_gauge(Gauge::ClockHeldMs, watch.held_ms());
     }
 }
 

@@ -69,8 +69,6 @@ pub struct Housekeeping {
 impl Housekeeping {
     /// Ticks every `HOUSEKEEPING_MS`, for the lifetime of the shard.
     pub async fn run(mut self, parts: Rc<Parts>) {
-        // Take a first reading of the clocks, so that a jump before the first tick is detected too.
-        parts.context.watch_clock();
         loop {
             // The tick starts the syncs that are due. If the disk has recently stalled writes, shorten the sleep so that all shards sync together.
             let now = parts.context.clock().monotonic();
@@ -91,7 +89,7 @@ impl Housekeeping {
         context
             .metrics()
             .count(Counter::ChecksummedBytes, take_checksummed_bytes());
-        context.watch_clock();
+        context.publish_clock_metrics();
         parts.writers.iter().for_each(|writer| writer.tick());
         Writer::publish_gauges(&parts.writers);
         parts.mover.start_due();
@@ -211,7 +209,7 @@ pub async fn evict_on_demand(context: Rc<ShardContext>) {
 /// Publishes the age of the oldest open transaction, which holds back `read_committed` consumers and compaction, and the memory of the indexes
 /// of aborted transactions.
 fn publish_transaction_gauges(parts: &Parts) {
-    let now = parts.context.append_time();
+    let now = parts.context.stamping_time();
     let mut index_bytes = 0;
     let since = parts.table.all().into_iter().filter_map(|partition| {
         let mut replica = partition.replica_mut();

@@ -38,7 +38,6 @@ mod released_names;
 mod remote;
 mod replication;
 mod reply_group;
-mod retention_clock;
 pub mod router;
 pub mod runtime;
 mod sampler;

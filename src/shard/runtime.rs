@@ -31,6 +31,7 @@ use crate::write::transaction_sync;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::ShardMetrics;
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_controller::ClusterWatch;
 use corelog_io::clock::Clock;
 use corelog_io::planted::Planted;
 use corelog_io::work_meter::{self, WorkMeter, spawn_metered};
@@ -369,6 +370,10 @@ impl Shard {
 
     pub fn router(&self) -> &Router {
         self.parts.context.router()
+    }
+
+    pub fn cluster(&self) -> &ClusterWatch {
+        self.parts.context.cluster()
     }
 
     pub fn clock(&self) -> &Clock {

@@ -19,7 +19,7 @@ use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
     DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, REPLICA_SHARDS,
-    RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS,
+    RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS, WRONG_CLOCK,
 };
 use corelog_io::blocking;
 use corelog_metadata::Topic;
@@ -108,6 +108,13 @@ pub fn dispatch(
             response = response.with_unknown_tagged_field(DAMAGED_RECORDS, value.into());
             let value = UnavailableReplica::encode_all(&unavailable);
             response = response.with_unknown_tagged_field(UNAVAILABLE_REPLICAS, value.into());
+            let cluster = context.shard.cluster();
+            if let Some(clock) = cluster.clock().fault() {
+                response = response.with_unknown_tagged_field(WRONG_CLOCK, clock.encode().into());
+            }
+            if let Some(logs) = cluster.unknown_logs().report() {
+                response = response.with_unknown_tagged_field(UNKNOWN_LOGS, logs.encode().into());
+            }
         }
         if request.unknown_tagged_fields.contains_key(&REPLICA_SHARDS) {
             // The report visits every partition of the cluster.

@@ -56,6 +56,14 @@ pub const REPLICA_SHARDS: i32 = 10_018;
 #[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;
 
+/// A field of the response to a request with `DAMAGED_RECORDS`, if the broker does not trust its
+/// wall clock: `ahead`, `behind` or `unconfirmed`, and the difference in seconds.
+pub const WRONG_CLOCK: i32 = 10_021;
+
+/// A field of the response to a request with `DAMAGED_RECORDS`, if the broker keeps logs that the
+/// metadata does not know: their number, and the path of the first.
+pub const UNKNOWN_LOGS: i32 = 10_022;
+
 /// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
 /// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Releases from before cluster level (metadata version) 5 ignore the field.
 #[doc(hidden)]

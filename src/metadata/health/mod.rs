@@ -7,6 +7,7 @@
 //! After a crash: nothing here survives, and nothing needs to.
 
 mod can_stop;
+mod clock;
 mod command;
 mod damage;
 mod disks;
@@ -17,10 +18,12 @@ pub mod released_names;
 mod replicas;
 mod state;
 mod store;
+mod unknown_logs;
 mod uploads;
 mod verdict;
 
 pub use can_stop::{StopReport, can_stop};
+pub use clock::WrongClock;
 #[doc(hidden)]
 pub use command::{ConnectionFlags, add_connection_flags, shell_word};
 pub use damage::{DamageState, DamagedRecords};
@@ -31,5 +34,6 @@ pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 pub use replicas::UnavailableReplica;
 pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
 pub use store::{StoreFault, StoreFaultKind};
+pub use unknown_logs::UnknownLogs;
 pub use uploads::StalledUploads;
 pub use verdict::{HealthReport, Verdict, assess};

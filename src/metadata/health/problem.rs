@@ -34,6 +34,8 @@ pub enum ProblemKind {
     StoreReadOnly,
     UploadsStalled,
     DamagedRecords,
+    UnknownLogs,
+    WrongClock,
     // The following kinds describe what stopping a node would cause.
     QuorumLoss,
     SingleReplica,

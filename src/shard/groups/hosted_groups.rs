@@ -349,7 +349,7 @@ impl HostedCoordinator for HostedGroups {
     }
 
     fn take_batches(&self) -> Vec<StateBatch<LogWrite>> {
-        batches_of(self.writes.take(), self.context.clock().now())
+        batches_of(self.writes.take(), self.context.stamping_time())
     }
 
     fn has_unwritten(&self) -> bool {

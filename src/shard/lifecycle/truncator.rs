@@ -111,7 +111,7 @@ impl Truncator {
     ) -> Result<Offset, NotTruncated> {
         self.settle(partition).await?;
         let gap = {
-            let (replica, now) = (partition.replica(), self.context.clock().now());
+            let (replica, now) = (partition.replica(), self.context.stamping_time());
             Gap::new(replica.log().end(), to, epoch, replica.producers(), now)
         };
         let fill = move |dir: &Path, _: &KnownFiles| Ok(gap.fill(dir)?);

@@ -106,7 +106,7 @@ impl Persister {
             OffsetReset::ByDuration(age) => {
                 let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
                 OffsetAt::Timestamp(TimestampMs(
-                    self.context.clock().now().0.saturating_sub(age_ms).max(0),
+                    self.context.judging_time().0.saturating_sub(age_ms).max(0),
                 ))
             }
         };

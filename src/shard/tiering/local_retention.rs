@@ -160,7 +160,8 @@ impl LocalRetention {
         self.rules(partition).is_some_and(|rules| {
             // Appends carry the stamping time, which is ahead of `now` after a jump of the clock.
             let appended_at = log.active().last_append();
-            let idle_ms = u64::try_from(self.context.append_time().0.saturating_sub(appended_at.0));
+            let idle_ms =
+                u64::try_from(self.context.stamping_time().0.saturating_sub(appended_at.0));
             log.sealed().is_empty()
                 && log.end().offset > log.start()
                 && idle_ms

@@ -167,7 +167,7 @@ impl HostedTransactions {
         let context = self.context();
         let time = Time {
             now: context.clock().monotonic(),
-            wall: context.append_time(),
+            wall: context.stamping_time(),
         };
         let mut coordinator = self.coordinator.borrow_mut();
         // Transactions may use the coordinator memory that consumer groups leave free, but at most half of all coordinator memory.
@@ -275,7 +275,7 @@ impl HostedCoordinator for HostedTransactions {
     fn take_batches(&self) -> Vec<StateBatch<TransactionWriteId>> {
         let image = self.context().committed_image();
         let topic_name = |id| image.topic_by_id(id).map(|topic| topic.name.clone());
-        let now = self.context().clock().now();
+        let now = self.context().stamping_time();
         let mut packer = BatchPacker::default();
         for write in self.coordinator.borrow_mut().take_writes(topic_name) {
             let write_bytes = record_bytes_max(&write.key, write.value.as_ref());

@@ -435,7 +435,7 @@ impl Retention {
     fn warn_of_future_timestamp(&self, partition: &HostedPartition, warned: &FxHashSet<LogId>) {
         let has_limit = topic_rules(partition).ms.is_some();
         let newest = oldest_segment_timestamp(partition.replica().log());
-        let is_future = has_limit && newest > self.context.clock().now();
+        let is_future = has_limit && newest > self.context.stamping_time();
         if is_future && !warned.contains(&partition.log_id()) {
             let (topic, index) = (partition.topic(), partition.id().partition);
             tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future; time-based retention deletes \

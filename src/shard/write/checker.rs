@@ -130,7 +130,7 @@ impl Checker {
             return Ok(None);
         }
         let rules = rules_for(&config, batch.source);
-        let now = self.context.clock().now();
+        let now = self.context.stamping_time();
         match validate_within(&batch.records, rules, now, at_once_bytes) {
             // Only a validation in steps lists all rejected records.
             Err(InvalidBatch::Timestamp { .. }) => Ok(None),
@@ -241,7 +241,7 @@ impl Checker {
         let epoch = partition.leader_epoch()?;
         loop {
             let mut validation =
-                Validation::begin(records, rules, bounds, self.context.clock().now())
+                Validation::begin(records, rules, bounds, self.context.stamping_time())
                     .map_err(PartitionError::InvalidBatch)?;
             let mut step_bytes = CHECK_FIRST_STEP_BYTES;
             loop {

@@ -63,6 +63,13 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         let count = UnavailableCount::of(shards.clone().map(|shard| &**shard), reason);
         health.add_unavailable_count(node, reason, count);
     }
+    let watch = &context.console.node.cluster;
+    if let Some(logs) = watch.unknown_logs().report() {
+        health.add_unknown_logs(node, &logs);
+    }
+    if let Some(clock) = watch.clock().fault() {
+        health.add_wrong_clock(node, clock);
+    }
     health::allow_for_own_fault(node, &faults, &mut health.problems);
     let flags = context.connection_flags();
     health::add_connection_flags(&flags, &mut health.problems);

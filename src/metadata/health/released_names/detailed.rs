@@ -190,6 +190,8 @@ macro_rules! convert_kinds {
                     health::ProblemKind::StoreUnusable
                     | health::ProblemKind::StoreConflict
                     | health::ProblemKind::StoreReadOnly
+                    | health::ProblemKind::UnknownLogs
+                    | health::ProblemKind::WrongClock
                     | health::ProblemKind::LeaderUnavailable
                     | health::ProblemKind::FollowerUnavailable
                     | health::ProblemKind::DamagedRecords => {

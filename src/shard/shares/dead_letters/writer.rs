@@ -130,7 +130,7 @@ impl DeadLetterWriter {
             partition,
         };
         let limit_bytes = to.batch_bytes_max.min(*batch_bytes_max);
-        let mut batch = LetterBatch::new(origin, letters, limit_bytes, context.clock().now());
+        let mut batch = LetterBatch::new(origin, letters, limit_bytes, context.stamping_time());
         if rules.copies_records {
             let copier = Copier {
                 context,

@@ -344,7 +344,7 @@ impl Intake {
                 transaction_guard::forced_marker(replica.producers().transactions(), item.marker)
             }
         };
-        let records = marker::encode(&marker, self.context.clock().now()).into();
+        let records = marker::encode(&marker, self.context.stamping_time()).into();
         let token = token.with_transaction(TransactionalAppend::Marker(item.flow));
         self.append_broker_batch(partition, records, BatchSource::Marker, token);
     }

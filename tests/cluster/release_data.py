@@ -2,7 +2,7 @@
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
 The archives of 5df8be1c and later also hold the state of scripts/harness/releases/features.py, from 9d6cf59b on that of level_5.py,
-from 42f3c76b on that of level_6.py, and from 27702d58 on that of level_7.py and level_8.py.
+from 42f3c76b on that of level_6.py, from 27702d58 on that of level_7.py and level_8.py, and from 0a0d097a on that of level_9.py.
 """
 
 import collections
@@ -14,10 +14,10 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, Ne
 from harness.commits import fetch_commits
 from harness import releases
 from harness.local_cluster import WAIT_S
-from harness.releases import features, level_5, level_6, level_7, level_8
+from harness.releases import features, level_5, level_6, level_7, level_8, level_9
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3, "27702d58": 3}
+NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3, "27702d58": 3, "0a0d097a": 3}
 
 # The archives get older, and nothing in them may expire.
 SETTINGS = ["offsets.retention.minutes=2147483647", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=100"]
@@ -82,6 +82,8 @@ def expect_files(binary, release, stop, folder):
         level_7.expect_files(folder)
         assert ("deferring" in level_7.mark_kinds(folder, level_7.DEFERRING)) == (stop == "killed")
         level_8.expect_files(binary, folder)
+    if releases.has_level_9(release):
+        level_9.expect_files(folder)
 
 
 def results(futures):

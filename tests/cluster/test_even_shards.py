@@ -153,7 +153,7 @@ def test_brokers_with_unequal_shards_upgrade_from_0_4_0_roll_back_and_are_even_a
         restart(cluster, node, program, how)
         create_small_topics(cluster, [f"small-{number}"])
         write_rounds(cluster, f"step {number}")
-    until("the level has risen", lambda: all(cluster.metric(node, "feature_level") == 9 for node in cluster.clients))
+    until("the level has risen", lambda: all(cluster.metric(node, "feature_level") >= 9 for node in cluster.clients))
     write_rounds(cluster, "level 9")
     assert max(gap(leaders_by_shard(cluster, node)) for node in cluster.clients) > 1
     for node in cluster.clients:

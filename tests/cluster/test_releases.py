@@ -3,7 +3,7 @@
 import pytest
 import release_data
 from harness import releases
-from harness.releases import features, level_5, level_6, level_7, level_8
+from harness.releases import features, level_5, level_6, level_7, level_8, level_9
 
 STOPS = ["stopped", "killed"]
 
@@ -30,6 +30,7 @@ def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary,
     other_topics += level_5.TOPICS if releases.has_level_5(release) else []
     other_topics += level_6.TOPICS if releases.has_level_6(release) else []
     other_topics += [*level_7.TOPICS, *level_8.TOPICS] if releases.has_level_8(release) else []
+    other_topics += level_9.TOPICS if releases.has_level_9(release) else []
     release_data.check(cluster.bootstrap, node_count, other_topics)
     if releases.has_level_6(release):
         level_6.take_over_store(cluster)
@@ -53,3 +54,5 @@ def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary,
         with level_8.start_source(binary, folder) as source:
             level_8.check(cluster, source, binary)
             level_8.promote(cluster, source, binary)
+    if releases.has_level_9(release):
+        level_9.check(cluster)

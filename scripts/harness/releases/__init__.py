@@ -8,11 +8,11 @@ import tempfile
 CHECKOUT = pathlib.Path(__file__).resolve().parents[3]
 
 # Oldest first.
-RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b", "27702d58")
+RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b", "27702d58", "0a0d097a")
 # The highest cluster level of each release that can form a cluster.
-CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6, "27702d58": 8}
+CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6, "27702d58": 8, "0a0d097a": 9}
 # The highest level of this checkout.
-NEWEST_LEVEL = 9
+NEWEST_LEVEL = 10
 
 
 def has_features(commit: str) -> bool:
@@ -33,6 +33,11 @@ def has_level_6(commit: str) -> bool:
 def has_level_8(commit: str) -> bool:
     """Whether the release has segment tables and loss marks, which level_7.py writes and checks, and the mirror topics of level_8.py."""
     return CLUSTER_LEVELS.get(commit, 0) >= 8
+
+
+def has_level_9(commit: str) -> bool:
+    """Whether the release has shard tables, request quotas and dead letters, which level_9.py writes and checks."""
+    return CLUSTER_LEVELS.get(commit, 0) >= 9
 
 
 def extract(commit: str, source: pathlib.Path) -> None:

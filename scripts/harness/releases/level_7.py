@@ -29,6 +29,8 @@ LONG_FIRST_TIMESTAMP_MS = 4_000_000_000_000
 # It has the only replica of each topic that loses records.
 LOSING_NODE = 3
 MARK_KINDS = {SHORTENED: {"tail"}, DAMAGED: {"damage"}, UNSYNCED: {"tail", "unsynced"}}
+# From 0a0d097a on, damage also gets these marks.
+ORDERING_KINDS = {"ordered", "tail", "unsynced"}
 SURVIVING_VALUES, LATER_VALUES = ["a", "b", "c"], ["f", "g", "h", "i"]
 # The first two groups have committed two lost records. The third has committed the same offset after the loss.
 GROUP_WITHOUT_EPOCH, GROUP_WITH_EPOCH, GROUP_AFTER_LOSS = "before-loss", "before-loss-with-epoch", "after-loss"
@@ -60,7 +62,8 @@ def expect_files(folder: pathlib.Path) -> None:
     """Each replica of the long log has a table, and each topic that has lost records has its mark. `folder` is the cluster's."""
     assert nodes_with_table(folder) == set(NODES), f"only the nodes {nodes_with_table(folder)} have a segment table"
     for topic, kinds in MARK_KINDS.items():
-        assert mark_kinds(folder, topic) == kinds, f"{topic} has the loss marks {mark_kinds(folder, topic)}"
+        found = mark_kinds(folder, topic)
+        assert found == kinds | (ORDERING_KINDS if "ordered" in found else set()), f"{topic} has the loss marks {found}"
 
 
 def nodes_with_table(folder: pathlib.Path) -> set[int]:
@@ -68,8 +71,7 @@ def nodes_with_table(folder: pathlib.Path) -> set[int]:
 
 
 def mark_kinds(folder: pathlib.Path, topic: str) -> set[str]:
-    """The kinds that 0.4.0 reads. Later releases add an `ordered` mark to damage, which 0.4.0 ignores."""
-    return {mark.name.partition("-")[0] for mark in folder.glob(f"node-{LOSING_NODE}/*/{topic}-0/*.loss")} - {"ordered"}
+    return {mark.name.partition("-")[0] for mark in folder.glob(f"node-{LOSING_NODE}/*/{topic}-0/*.loss")}
 
 
 def send(producer: Producer, topic: str, value: str, timestamp_ms: int = 0) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from harness import releases
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
-from harness.releases import level_5, level_6, level_7, level_8
+from harness.releases import level_5, level_6, level_7, level_8, level_9
 from harness.replicated import Replicated
 from testkit.cluster import corelog, has, tool
 
@@ -140,3 +140,20 @@ def test_a_cluster_at_level_8_rolls_back_to_27702d58_also_after_a_kill(binary: s
             level_8.check(cluster, source, old, round_number=node)
         level_7.check_transactions(cluster)
         level_8.promote(cluster, source, old)
+
+
+def test_a_cluster_at_level_9_rolls_back_to_0a0d097a_also_after_a_kill(binary: str, folder: pathlib.Path) -> None:
+    old = str(releases.build("0a0d097a"))
+    with LocalCluster(binary, folder, 3, ["cluster.level.pin=9"]) as cluster:
+        cluster.await_whole()
+        level_7.write(cluster, binary)
+        level_9.write(cluster)
+        for node in cluster.clients:
+            if node != 2:
+                kill(cluster, node)
+            cluster.script("restart", node, "--binary", old)
+            cluster.await_whole()
+            level_7.check_long_log(cluster, round_number=node)
+            level_7.check_groups(cluster)
+        level_7.check_transactions(cluster)
+        level_9.check(cluster)

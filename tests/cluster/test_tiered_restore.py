@@ -1,11 +1,14 @@
 """`corelog topic restore`."""
 
+import contextlib
 import json
 import os
 import shutil
+import time
 
 import pytest
-from harness.command_line import REFUSED, USAGE, CommandLine
+from harness import releases
+from harness.command_line import CHECK_FAILED, REFUSED, USAGE, CommandLine
 from harness.local_cluster import WAIT_S, run, until
 from harness.object_store import ENVIRONMENT, Proxy, SeaweedFS, store_configs
 from harness.tiered_topic import QUICK, TieredTopic, directory_configs
@@ -19,6 +22,13 @@ def await_only_the_newest_manifests(store):
 
 def files_of(folder):
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def manifests_in(store):
+    for path in store.glob("*/*/*/manifests/*.manifest"):
+        # The leader deletes superseded manifests.
+        with contextlib.suppress(FileNotFoundError):
+            yield path.read_bytes()
 
 
 def restored_copy(source, cluster, name=None):
@@ -78,6 +88,50 @@ def test_a_topic_is_restored_with_its_offsets_and_configs_and_without_deleted_or
     topic.corelog.run("topic delete orders")
     until("the copy is deleted", lambda: not any(store.glob(f"*/{restored['topic_id']}")))
     assert files_of(old_folder) == old_files
+
+
+def leave_old_records(start_cluster, store, default, **options):
+    """A dead cluster's topic has ten uploaded records, which are 30 days old."""
+    old = start_cluster(1, [*directory_configs(store), default], **options)
+    source = TieredTopic(old, "orders")
+    source.write(11, timestamp=int(time.time() - 30 * 86400) * 1000)
+    source.await_evicted(10)
+    source.forget([10])
+    return source
+
+
+@pytest.mark.parametrize(("release", "retention_ms"), [(None, "-1"), (None, "8640000000"), pytest.param("0a0d097a", "-1", marks=pytest.mark.long)])
+def test_the_new_brokers_defaults_delete_nothing_that_is_restored(start_cluster, folder, release, retention_ms):
+    store, options = folder / "store", {"binary": str(releases.build(release))} if release else {}
+    source = leave_old_records(start_cluster, store, f"log.retention.ms={retention_ms}", **options)
+    source.cluster.script("kill", 1)
+    defaults = ["log.retention.ms=1000", "log.retention.bytes=1", "log.cleanup.policy=compact,delete"]
+    topic = restored_copy(source, start_cluster(1, [*directory_configs(store), *defaults]))
+    topic.corelog.run("topic restore orders")
+    expected = {"retention.ms": retention_ms, "retention.bytes": "-1", "cleanup.policy": "delete"}
+    assert topic.corelog.json("topic describe orders")[0]["settings"].items() >= expected.items()
+    # Retention has run by the time that these are uploaded and evicted.
+    topic.write(11)
+    topic.await_evicted(20)
+    topic.expect_all()
+
+
+@pytest.mark.long
+def test_a_restore_exits_with_3_if_the_old_retention_has_expired_since(start_cluster, folder):
+    store = folder / "store"
+    source = leave_old_records(start_cluster, store, "log.retention.ms=-1")
+    # The brokers' new default must reach the store too. The records pass it within the next 15 s.
+    (first,) = source.corelog.run("consume orders --max-messages 1 --json").stdout.splitlines()
+    expiry_ms = int(time.time() + 15) * 1000
+    retention_ms = expiry_ms - json.loads(first)["timestamp_ms"]
+    source.corelog.run(f"config alter --broker 1 --set log.retention.ms={retention_ms}")
+    until("the manifest has it", lambda: any(str(retention_ms).encode() in content for content in manifests_in(store)))
+    source.cluster.script("kill", 1)
+    corelog = CommandLine(start_cluster(1, directory_configs(store)))
+    until("the records have expired", lambda: time.time() * 1000 > expiry_ms)
+    assert "--set retention.ms=-1" in corelog.run("topic restore orders --as expiring", code=CHECK_FAILED).stderr
+    corelog.run("topic restore orders --set retention.ms=-1")
+    restored_copy(source, corelog.cluster).expect_all()
 
 
 @pytest.mark.long

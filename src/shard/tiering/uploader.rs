@@ -318,7 +318,13 @@ impl Uploader {
     fn description(&self) -> Option<TopicDescription> {
         let image = self.access.context.newest_image();
         let topic = image.topic_by_id(self.log.partition.id().topic)?;
-        Some(TopicDescription::of(topic))
+        let (mut description, config) = (TopicDescription::of(topic), self.log.partition.config());
+        description.inherit_retention(
+            config.cleanup_policy.delete,
+            config.retention_ms,
+            config.retention_bytes,
+        );
+        Some(description)
     }
 
     fn remember(&self, manifest: &Manifest) {

@@ -41,6 +41,21 @@ impl TopicDescription {
             configs: topic.overrides.clone(),
         }
     }
+
+    /// Adds the configs that delete records, where the topic has no value of its own. A restored
+    /// topic must not take them from its new brokers. `None` means no limit.
+    pub fn inherit_retention(&mut self, deletes: bool, ms: Option<u64>, bytes: Option<u64>) {
+        let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
+        for (name, value) in [
+            ("cleanup.policy", if deletes { "delete" } else { "" }),
+            ("retention.bytes", &text(bytes)),
+            ("retention.ms", &text(ms)),
+        ] {
+            if self.configs.get(name).is_none() {
+                self.configs.set(name, value);
+            }
+        }
+    }
 }
 
 /// ```text

@@ -1,6 +1,7 @@
 //! `corelog topic restore`: creates a topic from the objects that a cluster has left in a remote store.
 
 mod copy;
+mod retention;
 mod schemas;
 mod source;
 mod workers;
@@ -16,7 +17,7 @@ use serde::Serialize;
 
 use corelog_registry::Renaming;
 use corelog_tiering::restore::{
-    Marker, Missing, PartitionRestore, RestoreRequest, StoredTopic, Stores, TopicFolder,
+    Marker, Missing, PartitionRestore, Remark, RestoreRequest, StoredTopic, Stores, TopicFolder,
 };
 use corelog_tiering::{Key, Store, StoreResources, TopicDescription};
 
@@ -29,7 +30,6 @@ use corelog_base::model::{TopicId, TopicName};
 use corelog_client::cluster::Cluster;
 use corelog_client::configs::Resource;
 use corelog_client::error::ErrorCode;
-use corelog_client::time::now;
 use corelog_client::topics::NewTopic;
 use corelog_io::random;
 use corelog_metadata::ClusterId;
@@ -140,7 +140,9 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
         .with_default_timeout(CREATE_TIMEOUT_DEFAULT)
         .connect()?;
     create(&mut cluster, &topic, &request, &marker, stores.target())?;
-    warn_of_retention(&mut cluster, &topic, &plans);
+    // A broker may learn of the topic after the controller. The topic exists even if this fails.
+    drop(cluster.created_topic(topic.name.as_str()));
+    let outcome = judge(arguments, &topic, &plans);
 
     let restored = Restored::of(&topic, source, folder, &plans, schemas);
     print(&if arguments.json {
@@ -148,7 +150,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     } else {
         restored.to_string()
     })?;
-    Ok(Outcome::Done)
+    Ok(outcome)
 }
 
 /// The cluster that gets the topic.
@@ -226,6 +228,7 @@ impl Target {
         for (name, value) in &arguments.set {
             topic.configs.set(name, value);
         }
+        retention::keep_if_unknown(&mut topic);
         topic
     }
 }
@@ -321,36 +324,29 @@ fn create(
     Ok(())
 }
 
-/// Warns if the restored topic's `retention.ms` will delete its oldest records. That can happen because a topic that used the old brokers'
-/// default now uses the new brokers' default. Errors are ignored, because the topic already exists.
-fn warn_of_retention(cluster: &mut Cluster, topic: &TopicDescription, plans: &[PartitionRestore]) {
-    let name = topic.name.as_str();
-    let configs = cluster
-        .created_topic(name)
-        .and_then(|_| cluster.describe_configs(&Resource::Topic(name.into())));
-    let retention = configs
-        .into_iter()
-        .flatten()
-        .find(|entry| entry.name == "retention.ms");
-    let Some(retention_ms) = retention.and_then(|entry| entry.value?.parse::<u64>().ok()) else {
-        return;
+/// Finds a fault if the topic may lack records that the store has had, unless a flag accepts that.
+fn judge(
+    arguments: &RestoreArguments,
+    topic: &TopicDescription,
+    plans: &[PartitionRestore],
+) -> Outcome {
+    let is_incomplete = |plan: &PartitionRestore| {
+        let is_uncommitted = |remark: &Remark| matches!(remark, Remark::Uncommitted(_));
+        plan.warning.is_some() || plan.remarks.iter().any(is_uncommitted)
     };
-    let manifests = plans.iter().map(|plan| &plan.manifest);
-    let first_spans = manifests.filter_map(|manifest| {
-        let of_page = manifest.pages().first().map(|page| page.span);
-        of_page.or(manifest
-            .recent_segments()
-            .first()
-            .map(|segment| segment.span))
-    });
-    if first_spans
-        .map(|span| span.newest.0)
-        .min()
-        .is_some_and(|oldest| oldest < now().0.saturating_sub_unsigned(retention_ms))
-    {
+    let mut lacks_records = !arguments.allow_missing && plans.iter().any(is_incomplete);
+    if let Some(retention_ms) = retention::exceeded_ms(topic, plans) {
         print_notice(&format!(
-            "retention.ms={retention_ms} is deleting old records from the restored topic; to keep them, delete the topic and restore it with --set retention.ms=-1"
+            "retention.ms={retention_ms} is deleting old records from the restored topic; to keep \
+             them, delete the topic and restore it with --set retention.ms=-1"
         ));
+        let mut chosen = arguments.set.iter();
+        lacks_records |= !chosen.any(|(name, _)| name == retention::RETENTION_MS);
+    }
+    if lacks_records {
+        Outcome::FoundFault
+    } else {
+        Outcome::Done
     }
 }
 

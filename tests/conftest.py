@@ -176,6 +176,17 @@ def start_cluster(binary: str, folder: pathlib.Path) -> Iterator[StartCluster]:
         yield clusters.start
 
 
+@pytest.fixture(scope="class")
+def volume(folder: pathlib.Path) -> Iterator[object]:
+    """The file system `folder`/volume-1. List it before `start_cluster`, so that the brokers stop before it is unmounted."""
+    # Imported here, so that pytest can rewrite the assertions of `scenarios`.
+    from volumes import Volume
+
+    mounted = Volume(folder / "volume-1")
+    yield mounted
+    mounted.remove()
+
+
 @pytest.fixture
 def run_command(binary: str, folder: pathlib.Path) -> Callable[..., None]:
     """Runs a test command of the checkout, which must exit with 0. Its output is the test's output."""

@@ -14,18 +14,10 @@ from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
 from harness.suite import CACHE
 from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
-from volumes import NEVER_SYNCED, SYNCED_S, Volume, restart
+from volumes import NEVER_SYNCED, SYNCED_S, freeze_while_deferring, restart
 
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
 UNKNOWN_PRODUCER_ID, UNSTABLE_OFFSET_COMMIT = 59, 88
-
-
-@pytest.fixture(scope="class")
-def volume(folder):
-    """List it before `start_cluster`, so that the brokers stop before the volume is unmounted."""
-    mounted = Volume(folder / "volume-1")
-    yield mounted
-    mounted.remove()
 
 
 def expect_no_damage(cluster, volume):
@@ -75,7 +67,7 @@ def begin_transfer(cluster):
 )
 def test_after_a_remount_no_group_skips_a_new_record_and_a_transaction_commits_whole(volume, start_cluster, folder, brokers, log_dirs):
     cluster = start_cluster(brokers, [*CONFIGS, f"log.dirs={','.join(str(folder / name) for name in log_dirs.split(','))}"])
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     for name in ("debit", "credit"):
         Replicated(cluster, name, (1,))
     if not (volume.path / "data/t-0").exists():
@@ -107,34 +99,47 @@ def test_after_a_remount_no_group_skips_a_new_record_and_a_transaction_commits_w
     expect_no_damage(cluster, volume)
 
 
-def begin_large_transfer(volume, producer):
-    """Returns the number of debits. The last ones are not synced."""
+def begin_large_transfer(volume, cluster, producer):
+    """Returns the number of debits. The last ones are not synced, and the broker is frozen."""
     producer.begin_transaction()
     producer.produce("credit", b"the credit")
-    for _ in range(3):
-        producer.produce("debit", 50_000 * b"d")
+    debits = []
+
+    def debit():
+        producer.produce("debit", 50_000 * b"d", on_delivery=lambda error, _: debits.append(error))
         assert producer.flush(WAIT_S) == 0
-        until("the partition defers its syncs", lambda: list(volume.path.glob("**/debit-0/deferring-*.loss")))
-    return 3
+
+    freeze_while_deferring(volume, cluster, ["debit"], debit)
+    assert not any(debits)
+    return len(debits)
+
+
+def commit_one_debit(producer):
+    producer.begin_transaction()
+    producer.produce("debit", b"the debit")
+    producer.commit_transaction(WAIT_S)
 
 
 class TestDeferredSyncs:
     def test_a_large_transaction_outlasts_a_kill_and_is_whole_or_aborted_after_a_remount(self, volume, start_cluster):
         cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
         for name in ("debit", "credit"):
-            Replicated(cluster, name, (1,), [NEVER_SYNCED])
+            Replicated(cluster, name, (1,), NEVER_SYNCED)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "large", "transaction.timeout.ms": 600_000})
         producer.init_transactions(WAIT_S)
-        debit_count = begin_large_transfer(volume, producer)
+        # The syncs of a producer's first transaction are never deferred.
+        commit_one_debit(producer)
+        debit_count = 1 + begin_large_transfer(volume, cluster, producer)
         cluster.script("kill", 1)
         restart(cluster, 1)
         producer.commit_transaction(WAIT_S)
-        debit_count += begin_large_transfer(volume, producer)
+        debit_count += begin_large_transfer(volume, cluster, producer)
+        os.kill(cluster.pids[1], signal.SIGCONT)
         producer.commit_transaction(WAIT_S)
         volume.drop_out(cluster, 1)
         restart(cluster, 1)
 
-        begin_large_transfer(volume, producer)
+        begin_large_transfer(volume, cluster, producer)
         volume.drop_out(cluster, 1)
         restart(cluster, 1)
         # The response to this first attempt does not reach the producer.
@@ -153,9 +158,8 @@ class TestDeferredSyncs:
         assert [len(read_committed(cluster, name)) for name in ("debit", "credit")] == [debit_count, 2]
 
         # The producer has taken a new epoch, so the lost batches leave no gap in its sequences.
-        debit_count += begin_large_transfer(volume, producer)
-        producer.commit_transaction(WAIT_S)
-        until("the next transaction is visible", lambda: len(read_committed(cluster, "debit")) == debit_count)
+        commit_one_debit(producer)
+        until("the next transaction is visible", lambda: len(read_committed(cluster, "debit")) == debit_count + 1)
         expect_no_damage(cluster, volume)
 
 
@@ -163,7 +167,7 @@ class TestDeferredSyncs:
 def test_a_share_group_gets_the_new_records_after_a_remount(volume, start_cluster):
     cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
     with SchemaWire(cluster.bootstrap) as wire, ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs"), "before") as member:
-        run(cluster.binary, "config", "alter", "--topic", "jobs", "--set", NEVER_SYNCED, "-b", cluster.bootstrap)
+        run(cluster.binary, "config", "alter", "--topic", "jobs", *(f"--set={config}" for config in NEVER_SYNCED), "-b", cluster.bootstrap)
         queue.append(5)
         assert member.join().acquire() == deliveries(range(5))
         assert not member.acknowledge((0, 4, ACCEPT))
@@ -200,7 +204,7 @@ def test_zeros_in_synced_records_after_the_last_checkpoint_are_damage(volume, st
 def test_a_replica_whose_second_volume_was_remounted_is_not_eligible(volume, start_cluster, folder):
     configs = [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data", f"metadata.log.dir={folder}/metadata-{{id}}"]
     cluster = start_cluster(2, configs, controllers=1)
-    topic = Replicated(cluster, "t", (1, 2), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1, 2), NEVER_SYNCED)
     topic.confirm(1, "abc")
     cluster.freeze(3)
     for node in (3, 2):
@@ -402,7 +406,7 @@ def test_a_forced_abort_in_one_partition_fails_the_commit(start_cluster, debit_l
 @pytest.mark.long
 def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volume, start_cluster, folder):
     cluster = start_cluster(3, [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"])
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     topic.confirm(1, "abcde")
     time.sleep(SYNCED_S)
     volume.drop_out(cluster, 1)
@@ -426,7 +430,7 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
 def test_a_java_consumer_skips_no_new_record_after_a_late_commit_that_the_log_has_already_passed(volume, start_cluster):
     """The broker cannot tell this commit from one of sarama that follows the new records. The consumer checks its leader epoch."""
     cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     topic.confirm(1, "abcde")
     time.sleep(SYNCED_S)
     volume.drop_out(cluster, 1)
@@ -443,7 +447,7 @@ def test_a_java_consumer_skips_no_new_record_after_a_late_commit_that_the_log_ha
 @pytest.mark.parametrize("epoch", [-1, 0])
 def test_a_consumer_that_starts_while_its_partition_has_no_leader_skips_no_new_record(volume, start_cluster, folder, epoch):
     cluster = start_cluster(3, [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"])
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     topic.confirm(1, "abcde")
     commit(cluster, "early", 5, epoch)
     time.sleep(SYNCED_S)

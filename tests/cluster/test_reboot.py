@@ -19,19 +19,11 @@ from harness.schema_wire import SchemaWire, error_codes
 from harness.suite import CACHE, CHECKOUT
 from testkit.line_program import GO_CLIENTS, LineProgram
 from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
-from volumes import NEVER_SYNCED, SYNCED_S, Volume, restart
+from volumes import NEVER_SYNCED, SYNCED_S, freeze_while_deferring, restart
 
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"]
 ALWAYS_DEFERS = "transaction.flush.defer.bytes.per.second=1"
 DAY_S = 86_400
-
-
-@pytest.fixture(scope="class")
-def volume(folder):
-    """List it before `start_cluster`, so that the brokers stop before the volume is unmounted."""
-    mounted = Volume(folder / "volume-1")
-    yield mounted
-    mounted.remove()
 
 
 def values(cluster, topic):
@@ -156,7 +148,7 @@ def test_only_the_order_of_a_commit_and_a_loss_decides_whether_a_group_is_rewoun
     clock = WrongClock(folder, binary)
     configs = [*CONFIGS, f"log.dirs={volume.path}/data", f"log.message.timestamp.after.max.ms={9000 * DAY_S}"]
     cluster = start_cluster(1, configs, binary=str(clock.launcher))
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     for reboot_count in (1, 2):
         reboot_first(volume, cluster, topic)
         clock.set(reboot_count * step_s)
@@ -232,10 +224,6 @@ def start_producers(cluster, folder):
     return producers
 
 
-def await_deferring(volume, topic, count=1):
-    until(f"{topic} defers its syncs", lambda: len(list(volume.path.glob(f"**/{topic}-0/deferring-*.loss"))) == count)
-
-
 def reboot(volume, cluster, _topics):
     volume.remount(cluster, *cluster.clients)
 
@@ -279,13 +267,18 @@ def test_each_producer_aborts_a_transaction_that_may_be_incomplete_and_commits_i
         if "transaction.version=0" in configs:
             del producers["java-4.4"]
     for name, producer in producers.items():
-        Replicated(cluster, name, (1,), [NEVER_SYNCED])
+        Replicated(cluster, name, (1,), NEVER_SYNCED)
         assert [producer.step(name), producer.step("commit")] == ["ok", "ok"], name
-    for _ in range(2):
+
+    def write():
         for name, producer in producers.items():
             assert producer.step(name) == "ok", name
-            if "transaction.flush.enable=false" not in configs:
-                await_deferring(volume, name)
+
+    if fault is damage_last_batches or "transaction.flush.enable=false" in configs:
+        write()
+        write()
+    else:
+        freeze_while_deferring(volume, cluster, list(producers), write)
     fault(volume, cluster, producers)
     restart(cluster, 1)
     for name, producer in producers.items():
@@ -299,11 +292,12 @@ def test_each_producer_aborts_a_transaction_that_may_be_incomplete_and_commits_i
 @pytest.mark.parametrize(("brokers", "fault", "second_topic"), [(1, reboot, "credit"), (3, reboot, "credit"), (1, lose_power, "debit")])
 def test_kafka_streams_repeats_a_refused_transaction(volume, start_cluster, folder, peer, brokers, fault, second_topic):
     """With "debit" as the second topic, the refusal meets a Produce request."""
-    cluster = start_cluster(brokers, [*CONFIGS, ALWAYS_DEFERS, f"log.dirs={volume.path}/data-{{id}}"])
+    # Without syncs, the transaction stays at risk for as long as the application pauses.
+    cluster = start_cluster(brokers, [*CONFIGS, "transaction.flush.enable=false", f"log.dirs={volume.path}/data-{{id}}"])
     nodes = tuple(cluster.clients)
     orders = Replicated(cluster, "orders", nodes, ["flush.messages=1"])
     for name in ("debit", "credit"):
-        Replicated(cluster, name, nodes, [NEVER_SYNCED])
+        Replicated(cluster, name, nodes, NEVER_SYNCED)
     application = java(peer, folder, "PausingCopy", cluster.bootstrap, folder / "state", second_topic)
 
     def await_copies(*expected):
@@ -315,13 +309,15 @@ def test_kafka_streams_repeats_a_refused_transaction(volume, start_cluster, fold
 
     orders.confirm(1, ["first"])
     await_copies("first")
-    await_deferring(volume, "debit", brokers)
+    if fault is lose_power:
+        # The stop syncs the first transaction.
+        cluster.script("stop", 1)
+        restart(cluster, 1)
     reader = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "reader", "isolation.level": "read_uncommitted"})
     reader.assign([TopicPartition("debit", 0, 0)])
     orders.confirm(1, ["pause"])
     until("the transaction is open", lambda: (record := reader.poll(1)) and record.value() == b"pause")
     reader.close()
-    await_deferring(volume, "debit", brokers)
     fault(volume, cluster, ["debit"])
     restart(cluster, *nodes)
     application.send(["continue"])
@@ -366,7 +362,7 @@ def test_a_leave_does_not_overtake_the_commit_before_it(start_cluster):
 @pytest.mark.long
 def test_a_late_commit_is_rewound_to_its_loss_although_another_reboot_has_followed(volume, start_cluster):
     cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
-    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic = Replicated(cluster, "t", (1,), NEVER_SYNCED)
     topic.confirm(1, "abc")
     fetched_offset(cluster, "g")
     reboot_first(volume, cluster, topic)

@@ -7,7 +7,7 @@ from harness.local_cluster import run, until
 from scenarios.disks import AS_ROOT, await_detached, shut_down
 
 # The records of such a topic stay in the ack buffer, so a volume that drops out loses them.
-NEVER_SYNCED = "flush.ms=3600000"
+NEVER_SYNCED = ["flush.ms=3600000", "flush.only.replica=false"]
 # flush.ms, and then the time until the broker has stored how far it has synced.
 SYNCED_S = 4
 
@@ -41,6 +41,28 @@ class Volume:
             cluster.script("kill", node)
         self.remove()
         self.mount()
+
+
+def freeze_while_deferring(volume, cluster, topics, write):
+    """Calls `write` until the syncs of its batches are deferred in each topic. The brokers are then frozen, so that they stay unsynced."""
+
+    def defers():
+        return all(len(list(volume.path.glob(f"**/{topic}-0/deferring-*.loss"))) >= len(cluster.clients) for topic in topics)
+
+    def has_frozen():
+        has_deferred = defers()
+        # The first batch after the mark still waits for the coordinators' confirmation.
+        write()
+        write()
+        for node in cluster.clients:
+            cluster.freeze(node)
+        if has_deferred and defers():
+            return True
+        for node in cluster.clients:
+            os.kill(cluster.pids[node], signal.SIGCONT)
+        return False
+
+    until(f"{topics} defer their syncs", has_frozen)
 
 
 def restart(cluster, *nodes):

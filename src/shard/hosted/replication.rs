@@ -46,10 +46,9 @@ impl Replication {
 
     pub fn follow_metadata(&self, state: &Partition) {
         self.is_replicated.set(state.is_replicated());
+        let has_no_follower = !state.is_replicated() && state.isr.len() == 1;
         self.allows_leader_acks.set(
-            !state.is_replicated()
-                || state.replication_factor() > 1
-                || state.target_replicas().len() > 1,
+            has_no_follower || state.replication_factor() > 1 || state.target_replicas().len() > 1,
         );
     }
 

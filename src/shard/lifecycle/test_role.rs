@@ -68,6 +68,10 @@ impl TestRole {
         let mut all = self.table.all();
         let last = all.len().checked_sub(1)?;
         let partition = all.swap_remove(random::up_to(last as u64) as usize);
+        // Records with `acks=1` can be acknowledged while the high watermark waits for a sync.
+        if partition.replica().high_watermark() < partition.replica().durable_end() {
+            return None;
+        }
         let mut state = self
             .context
             .newest_image()

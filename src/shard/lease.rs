@@ -14,8 +14,6 @@ pub struct ShardLease {
     /// The oldest lease renewal that does not apply yet, because it requires a newer metadata image than the shard has.
     awaited: Cell<Option<Grant>>,
     is_deserted: Cell<bool>,
-    /// The cluster lost its controller quorum (`is_deserted`) before the lease expired, and has not regained it.
-    no_election_possible: Cell<bool>,
 }
 
 impl ShardLease {
@@ -44,14 +42,9 @@ impl ShardLease {
         self.is_deserted.get()
     }
 
-    /// Whether no other broker can have been elected in place of this one, because no controller has existed since the lease was last valid.
-    pub fn no_election_possible(&self) -> bool {
-        self.no_election_possible.get()
-    }
-
     /// Extends the lease to the latest renewal that the node has received. `version` is the metadata image whose leader and follower roles the
     /// shard has applied. A renewal that needs a newer image takes effect only in a later call.
-    pub fn renew(&self, version: ImageVersion, now: Monotonic) {
+    pub fn renew(&self, version: ImageVersion) {
         let Some(view) = self.cluster.view() else {
             return;
         };
@@ -63,7 +56,5 @@ impl ShardLease {
                 self.awaited.update(|it| it.or(Some(grant)));
             }
         }
-        self.no_election_possible
-            .update(|it| view.is_deserted && (it || self.holds(now)));
     }
 }

@@ -61,7 +61,7 @@ fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<
     Some(LeaderSample {
         high_watermark: replica
             .settled_high_watermark()
-            .filter(|_| partition.knows_end(context)),
+            .filter(|_| !partition.may_be_replaced(context)),
         is_under_replicated: is_replicated && in_sync_count < replication_factor,
         is_under_min_isr: is_replicated && in_sync_count < followers.min_in_sync_count(),
     })

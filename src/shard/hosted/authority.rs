@@ -15,6 +15,8 @@
 //! A *leader check* asks the same replicas whether they still follow this leader. If all of them do, no successor had accepted a write when
 //! the check began.
 //!
+//! Having seen most voters exit replaces neither: they may have restarted beyond a network partition.
+//!
 //! With `unclean.leader.election.enable`, any replica may be the successor, so the ISR proves nothing. Without a lease, the leader of such a
 //! topic only serves records below the high watermark. A leader that may have lost records in a crash (unverified) does so even with a lease.
 
@@ -80,11 +82,6 @@ impl HostedPartition {
         }
     }
 
-    /// Whether this leader is sure that no newer leader has appended records. While no controller exists, no election can happen.
-    pub fn knows_end(&self, context: &ShardContext) -> bool {
-        !self.may_be_replaced(context) || context.no_election_possible() && !self.is_transferring()
-    }
-
     /// Completes when it is certain that no newer leader appended records before this call.
     pub async fn check_knows_end(
         self: &Rc<Self>,
@@ -93,7 +90,7 @@ impl HostedPartition {
         if self.is_unverified_leader() {
             return Err(PartitionError::OffsetNotAvailable);
         }
-        if self.knows_end(context) {
+        if !self.may_be_replaced(context) {
             return Ok(());
         }
         if self.may_be_replaced_uncleanly(context) {

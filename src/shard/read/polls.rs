@@ -101,7 +101,7 @@ impl Polls {
     /// broker's lease expires without an event, so this runs on every tick. It looks at partitions only while the shard has no lease.
     fn report_lost_contact(&self) {
         let context = &self.context;
-        if !self.has_had_watches.get() || context.no_election_possible() || context.holds_lease() {
+        if !self.has_had_watches.get() || context.holds_lease() {
             return;
         }
         for partition in self.table.all() {

@@ -61,7 +61,7 @@ pub fn check_position(
         return Err(PartitionError::OffsetOutOfRange { offset, start, end });
     }
     // Fail if this leader has lost contact with the cluster. Otherwise it would keep its consumers waiting while a new leader accepts records.
-    if offset >= replica.visible_end(item.isolation).offset && !context.no_election_possible() {
+    if offset >= replica.visible_end(item.isolation).offset {
         partition.check_in_contact(context)?;
     }
     if !replica.can_answer_fetch(offset, context.clock().monotonic())

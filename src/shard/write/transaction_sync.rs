@@ -206,7 +206,7 @@ async fn await_syncs(
     let led: Vec<_> = started
         .iter()
         .map(|(partition, _)| partition)
-        .filter(|partition| partition.leader_epoch().is_ok() && !partition.knows_end(context))
+        .filter(|partition| partition.leader_epoch().is_ok() && partition.may_be_replaced(context))
         .collect();
     for partition in led {
         partition.check_knows_end(context).await?;

@@ -12,6 +12,8 @@ from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import NOT_LEADER_OR_FOLLOWER, Replicated, batch
 from testkit.cluster import QUIET, expect_consumed
 
+from .journal import kill
+
 SETTINGS = ["broker.session.timeout.ms=3000", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2"]
 # Longer than a lease.
 LEASE_END_S = 3.5
@@ -97,6 +99,17 @@ def test_clients_continue_after_three_of_five_voters_are_killed(binary: str, fol
         assert partition.produce(1, batch("a")) == (0, 0)
         assert partition.produce(1, batch("b"), acks=1) == (0, 1)
         assert partition.fetch(1) == (0, 2, ["a", "b"]) and partition.latest(1) == (0, 2)
+
+
+def test_a_leader_that_saw_the_voters_exit_reports_no_latest_offset_without_its_isr(binary: str, folder: pathlib.Path) -> None:
+    """It cannot tell whether they have restarted beyond a network partition, and elected its follower."""
+    with LocalCluster(binary, folder, 3, SETTINGS) as cluster:
+        partition, alone = Replicated(cluster, "replicated"), Replicated(cluster, "alone", (1,))
+        partition.confirm(1, "a")
+        kill(cluster, 2, 3)
+        time.sleep(LEASE_END_S)
+        assert partition.latest(1)[0] == partition.fetch(1, 1)[0] == NOT_LEADER_OR_FOLLOWER
+        assert partition.fetch(1)[2] == ["a"] and alone.latest(1) == (0, 0)
 
 
 def test_clients_continue_after_one_of_two_nodes_stops_cleanly(binary: str, folder: pathlib.Path) -> None:

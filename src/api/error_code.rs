@@ -395,7 +395,9 @@ fn of_producer(refusal: &ProducerRefusal) -> ResponseError {
         ProducerRefusal::DuplicateForgotten(_) => ResponseError::DuplicateSequenceNumber,
         ProducerRefusal::OutOfOrder { .. } => ResponseError::OutOfOrderSequenceNumber,
         ProducerRefusal::SequenceLost(_) => ResponseError::UnknownProducerId,
-        ProducerRefusal::MustRepeat(_) => ResponseError::NotEnoughReplicas,
+        ProducerRefusal::MustRepeat(_) | ProducerRefusal::TooManyProducers => {
+            ResponseError::NotEnoughReplicas
+        }
         ProducerRefusal::Fenced { .. } => ResponseError::InvalidProducerEpoch,
         ProducerRefusal::CoordinatorFenced { .. } => ResponseError::TransactionCoordinatorFenced,
         ProducerRefusal::NotInTransaction | ProducerRefusal::PlainInTransaction => {

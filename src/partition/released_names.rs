@@ -1,15 +1,12 @@
 //! Keeps released names working. New code calls the functions that these forward to.
 
-use crate::checked_batch::CheckedBatch;
 use crate::durable_end::DurableEnd;
 use crate::fetch_waiters::WaitsForBytes;
 use crate::followers::Followers;
 use crate::leader::Leader;
 use crate::leader::LeadershipTransfer;
-use crate::replica::Outcome;
 use crate::replica::Replica;
 use crate::replica::{SyncsTransactions, TransactionSync};
-use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::LogMark;
 use corelog_base::model::NodeId;
 use corelog_base::model::Offset;
@@ -54,17 +51,6 @@ impl<A> Leader<A> {
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// Appends a validated batch, unless the producer state refuses it or the log cannot accept it yet.
-    pub fn append(
-        &mut self,
-        batch: &CheckedBatch,
-        kind: TransactionalAppend,
-        now: TimestampMs,
-        now_ns: u64,
-    ) -> Outcome {
-        self.append_continuing(batch, kind, false, now, now_ns)
-    }
-
     #[doc(hidden)]
     pub fn confirmed_end(&self) -> LogMark {
         self.committed_mark()

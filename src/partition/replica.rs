@@ -381,8 +381,10 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                 transactional.push((*header, end));
             }
             if follower.is_committed(header.base_offset) {
-                self.producers.record_replayed(header, now_ns);
-            } else if let Some(producer) = stored_batches::sequences_of(header) {
+                return self.producers.record_replayed(header, now_ns);
+            }
+            self.producers.on_stored(header);
+            if let Some(producer) = stored_batches::sequences_of(header) {
                 self.producers.record(
                     &producer,
                     header.base_offset,
@@ -417,14 +419,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends a validated batch, unless the producer state refuses it or the log cannot accept it yet.
-    /// If `continues` is set, the sequence check is skipped for an unknown producer, so that it can continue its sequence
-    /// numbers in a topic that was deleted and created again.
-    #[doc(hidden)]
-    pub fn append_continuing(
+    /// `first_batch` replaces the sequence check if the producer is unknown.
+    pub fn append(
         &mut self,
         batch: &CheckedBatch,
         kind: TransactionalAppend,
-        continues: bool,
+        first_batch: Result<(), ProducerRefusal>,
         now: TimestampMs,
         now_ns: u64,
     ) -> Outcome {
@@ -455,10 +455,15 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let producer = ProducerBatch::of(header);
         if let Some(producer) = &producer
             && !matches!(kind, TransactionalAppend::Own(_))
-            && (!continues || self.producers.knows(producer.producer_id))
         {
+            if let Err(why) = first_batch {
+                return Outcome::Refused {
+                    why,
+                    confirm_at: Offset::ZERO,
+                };
+            }
             let given = producer.first_sequence;
-            match self.producers.check(producer, self.log.end().offset) {
+            match self.producers.check(producer) {
                 Verdict::Append => {}
                 Verdict::Duplicate {
                     base_offset,
@@ -533,12 +538,13 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .log
             .append(batch.valid(), batch.bytes(), leader_epoch, now);
         self.committed_mark.on_appended(self.log.end());
-        if batch.header().attributes.is_transactional() {
-            let stored = RecordBatchHeader {
-                base_offset: appended.base_offset,
-                leader_epoch,
-                ..*batch.header()
-            };
+        let stored = RecordBatchHeader {
+            base_offset: appended.base_offset,
+            leader_epoch,
+            ..*batch.header()
+        };
+        self.producers.on_stored(&stored);
+        if stored.attributes.is_transactional() {
             self.on_transactional(&stored, self.log.end(), now);
         }
         appended

@@ -1,7 +1,10 @@
 //! One shard's memory limits for everything that grows with its load. The memory is divided up once for the whole process.
 //! The shards pool their shares for groups, cleaner keys and fetch sessions, so that one job can use all of them.
 
-use corelog_storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
+use corelog_storage::transactions::transaction_state::TRANSACTIONAL_PRODUCERS_MAX;
+
+/// The fewest idempotent producers that a shard has memory for.
+const PRODUCER_COUNT_MIN: usize = 10_000;
 
 /// The memory for the state of one idempotent producer, including its share of the hash table's free slots.
 pub(crate) const PRODUCER_BYTES: usize = 400;
@@ -51,7 +54,7 @@ pub(crate) struct CacheLoans {
     pub index_bytes: usize,
     /// The in-memory indexes of active segments. At the limit, they lose some of their entries.
     pub active_index_bytes: usize,
-    /// Idempotent producers. At the limit the least recent are forgotten.
+    /// Idempotent producers. At the limit idle ones are forgotten, and then new ones are refused.
     pub producer_count: usize,
     /// Transactional producers. At the limit those that need no fencing any more are forgotten, and then new ones are refused.
     pub transactional_count: usize,
@@ -72,9 +75,9 @@ impl CacheLoans {
             pinned_bytes: base_bytes / 4,
             index_bytes: base_bytes / 8,
             active_index_bytes: base_bytes / 8,
-            producer_count: (base_bytes / 4 / PRODUCER_BYTES).max(PRODUCERS_PER_PARTITION_MAX),
+            producer_count: (base_bytes / 4 / PRODUCER_BYTES).max(PRODUCER_COUNT_MIN),
             transactional_count: (base_bytes / 8 / TRANSACTIONAL_PRODUCER_BYTES)
-                .max(2 * PRODUCERS_PER_PARTITION_MAX),
+                .max(2 * TRANSACTIONAL_PRODUCERS_MAX),
             aborted_bytes: base_bytes / 4,
             remote_index_bytes: (base_bytes / 16).min(REMOTE_INDEX_BYTES_MAX),
             download_bytes: (base_bytes / 4).min(DOWNLOAD_BYTES_MAX),

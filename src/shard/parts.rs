@@ -95,7 +95,7 @@ impl Parts {
         let context = ShardContext::new(setup, budgets, buffers, log_dirs.all, scheduler);
         let continuing = Rc::new(ContinuingProducers::new(context.image().next_producer_id()));
         let deliveries = Deliveries::new(&context);
-        let replies = Replies::new(&context, &continuing, deliveries.clone());
+        let replies = Replies::new(&context, deliveries.clone());
         let transaction_calls = TransactionCalls::new(&context);
 
         let intake = Intake::new(&context, &continuing, &table, &replies, &transaction_calls);

@@ -14,9 +14,14 @@ pub enum ProducerRefusal {
     OutOfOrder { given: Sequence, expected: Sequence },
     /// NOT_ENOUGH_REPLICAS. This code is used only because every client retries after it.
     #[error(
-        "sequence {0} cannot begin an empty log unless it continues a deleted topic; retry in order"
+        "the producer is unknown, and sequence {0} may not be its oldest open batch; retry in order"
     )]
     MustRepeat(Sequence),
+    /// NOT_ENOUGH_REPLICAS, for the same reason.
+    #[error(
+        "the partition's memory for idempotent producers is full of recent ones; retry later, and reuse producers"
+    )]
+    TooManyProducers,
     /// INVALID_PRODUCER_EPOCH
     #[error("producer epoch {given} is fenced by epoch {current}")]
     Fenced {

@@ -5,12 +5,10 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::continuing_producers::ContinuingProducers;
 use crate::hosted::partition::{HostedPartition, HostedProgress};
 use crate::hosted::stored_batch::StoredBatch;
 use crate::hosted::token::AppendToken;
 use crate::long_poll::DataWaiter;
-use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica;
@@ -23,21 +21,15 @@ pub trait DeliversRecords {
 
 pub struct Replies {
     context: Rc<ShardContext>,
-    continuing: Rc<ContinuingProducers>,
     deliveries: Rc<dyn DeliversRecords>,
     /// Empty. Keeps the memory of the previous `advance`.
     spare: Cell<HostedProgress>,
 }
 
 impl Replies {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        continuing: &Rc<ContinuingProducers>,
-        deliveries: Rc<dyn DeliversRecords>,
-    ) -> Rc<Self> {
+    pub fn new(context: &Rc<ShardContext>, deliveries: Rc<dyn DeliversRecords>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            continuing: continuing.clone(),
             deliveries,
             spare: Cell::default(),
         })
@@ -121,7 +113,7 @@ impl Replies {
         }
     }
 
-    /// Like `refuse_unread`, but the retry of a stored batch gets the answer of its original.
+    /// Like `refuse`, but the retry of a stored batch gets the answer of its original.
     pub(crate) fn refuse_unless_stored(
         &self,
         partition: &HostedPartition,
@@ -130,7 +122,7 @@ impl Replies {
         why: PartitionError,
     ) {
         if let Some(token) = self.answer_if_stored(partition, records, token, &why) {
-            self.refuse_unread(partition.id(), token, why);
+            self.refuse(token, why);
         }
     }
 
@@ -170,17 +162,6 @@ impl Replies {
             self.acknowledge(partition, token);
         }
         None
-    }
-
-    /// Refuses a batch whose producer sequence was not checked, and notifies `ContinuingProducers` of that.
-    pub(crate) fn refuse_unread(
-        &self,
-        partition: TopicPartition,
-        token: AppendToken,
-        why: PartitionError,
-    ) {
-        self.continuing.on_refused_unread(partition);
-        self.refuse(token, why);
     }
 
     /// Drops the queued batches and the pending acks whose client connections have closed.

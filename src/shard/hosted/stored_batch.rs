@@ -39,10 +39,7 @@ impl StoredBatch {
         }
         let producers = replica.producers_mut();
         producers.forget_if_expired(&header, || context.producer_expiry());
-        let (answer, confirm_at) = match replica
-            .producers()
-            .check(&batch, replica.log().end().offset)
-        {
+        let (answer, confirm_at) = match replica.producers().check(&batch) {
             Verdict::Duplicate {
                 base_offset,
                 last_offset,

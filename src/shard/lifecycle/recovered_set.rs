@@ -9,14 +9,15 @@ use crate::write::index_memory::{THINNED_DIVISOR, spacings_bytes};
 use crate::write::producer_memory::fencing_expiry;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TimestampMs;
-use corelog_storage::producers::producer_state::{Expiry, ProducerState};
+use corelog_storage::producers::producer_state::{Expiry, ProducerState, RetryWindow};
 use corelog_storage::recovery::recover::ActiveSegmentInfo;
 
 pub struct RecoveredSet {
     partitions: Vec<RecoveredPartition>,
     producer_count: usize,
-    /// The target number of idempotent producers. Once `producer_count` exceeds it by a quarter, the least recent are forgotten down to this number.
+    /// The target number of idempotent producers. Once `producer_count` exceeds it by a quarter, idle ones are forgotten down to this number.
     kept_producer_count: usize,
+    retry_window: RetryWindow,
     transactional_count: usize,
     /// Above this number of transactional producers, only those whose epoch is still needed to fence zombies are kept.
     transactional_count_max: usize,
@@ -40,6 +41,7 @@ impl RecoveredSet {
             producer_count: 0,
             // Allow an extra eighth, because a running shard may exceed its producer limit by that much between two checks.
             kept_producer_count: shard_count * (limits.producer_count + limits.producer_count / 8),
+            retry_window: RetryWindow::at(now, 0).trusting_timestamps(),
             transactional_count: 0,
             transactional_count_max: shard_count * limits.transactional_count,
             fencing_expiry: fencing_expiry(config, now),
@@ -60,7 +62,11 @@ impl RecoveredSet {
         if self.producer_count > self.kept_producer_count + self.kept_producer_count / 4 {
             let all = self.partitions.iter_mut();
             let states = all.map(|partition| &mut partition.recovered_mut().producers);
-            self.producer_count = keep_most_recent(states.collect(), self.kept_producer_count);
+            self.producer_count = keep_most_recent(
+                states.collect(),
+                self.kept_producer_count,
+                self.retry_window,
+            );
         }
         if self.index_bytes > self.index_bytes_max {
             let all = self.partitions.iter_mut();
@@ -74,20 +80,22 @@ impl RecoveredSet {
     }
 }
 
-/// Forgets all but `count` producers, preferring the most recent ones of each partition. Producers with an open transaction always stay and
-/// are not counted. Returns the number of counted producers that are left.
-fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize) -> usize {
+/// Forgets idle producers until `count` producers are left, and prefers to keep the most recent ones
+/// of each partition. Returns how many are left, without those beyond `count` that are not idle.
+fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize, window: RetryWindow) -> usize {
+    let all_count: usize = states.iter().map(|state| state.len()).sum();
     let mut writes: Vec<_> = states
         .iter()
-        .flat_map(|state| state.last_writes())
+        .flat_map(|state| state.idle_writes(window))
         .collect();
-    if let Some(last) = writes.len().checked_sub(count + 1) {
+    let forgotten_count = all_count.saturating_sub(count).min(writes.len());
+    if let Some(last) = forgotten_count.checked_sub(1) {
         let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
         for state in states {
-            state.forget_up_to(newest_forgotten);
+            state.forget_idle_up_to(newest_forgotten, window);
         }
     }
-    writes.len().min(count)
+    all_count.min(count)
 }
 
 /// Drops entries from the in-memory indexes of `segments`, to fit them into `target_bytes`. Returns the memory that the indexes still take.
@@ -133,10 +141,24 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_keeps_its_most_recent_producers_whatever_their_timestamps() {
+    fn each_partition_keeps_the_producers_that_may_retry_and_then_its_most_recent_ones() {
         let mut states = [100..200, 0..100, 200..300].map(snapshot);
-        assert_eq!(keep_most_recent(states.iter_mut().collect(), 300), 300);
-        assert_eq!(keep_most_recent(states.iter_mut().collect(), 130), 130);
+        let [soon, later] =
+            [300, i64::MAX].map(|now| RetryWindow::at(TimestampMs(now), 0).trusting_timestamps());
+        keep_most_recent(states.iter_mut().collect(), 0, soon);
+        assert_eq!(
+            states.each_ref().map(ProducerState::len),
+            [100; 3],
+            "all may retry"
+        );
+        assert_eq!(
+            keep_most_recent(states.iter_mut().collect(), 300, later),
+            300
+        );
+        assert_eq!(
+            keep_most_recent(states.iter_mut().collect(), 130, later),
+            130
+        );
         assert_eq!(states.each_ref().map(ProducerState::len), [43, 43, 44]);
         assert!(states[1].knows(ProducerId(57)));
     }

@@ -168,7 +168,7 @@ fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served(
 }
 
 #[test]
-fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
+fn a_flood_of_producers_waits_until_earlier_ones_can_no_longer_retry() {
     TestShard::run(async |shard| {
         let from = |id| {
             let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
@@ -178,24 +178,23 @@ fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
         let quiet = shard.create("quiet", &[]).await;
         let flooded = [shard.create("a", &[]).await, shard.create("b", &[]).await];
         for partition in &flooded {
-            let acks: Vec<_> = (0..7_000)
-                .map(|id| shard.append(partition, from(id)))
-                .collect();
-            for ack in acks {
-                ack.await.unwrap();
-            }
-            shard.pass(1).await;
-            if count(&quiet) == 0 {
-                shard.append(&quiet, from(0)).await.unwrap();
+            for id in 0..7_000 {
+                match shard.append(partition, from(id)).await {
+                    Ok(_) | Err(PartitionError::Producer(ProducerRefusal::TooManyProducers)) => {}
+                    Err(other) => panic!("{other}"),
+                }
             }
         }
-        shard.produce(&quiet, 1).await.unwrap();
         assert!(flooded.iter().map(count).sum::<usize>() < 12_000);
-        assert_eq!(count(&quiet), 1);
+        shard.append(&quiet, from(0)).await.unwrap();
         for partition in &flooded {
-            let retried = shard.append(partition, from(6_999)).await;
-            assert_eq!(retried.unwrap(), Offset(6_999), "the newest are kept");
+            assert!(shard.append(partition, from(7_000)).await.is_err());
+            assert_eq!(shard.append(partition, from(0)).await.unwrap(), Offset(0));
         }
+        shard.pass(601).await;
+        shard.append(&flooded[1], from(7_000)).await.unwrap();
+        assert!(flooded.iter().map(count).sum::<usize>() < 10_000);
+        assert_eq!(count(&quiet), 1, "the least recent are forgotten first");
     });
 }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError, ProducerTransaction};
 use crate::context::ShardContext;
-use crate::continuing_producers::{ContinuingProducers, Start, Target};
+use crate::continuing_producers::ContinuingProducers;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
@@ -35,10 +35,10 @@ use corelog_partition::leader::Acks;
 use corelog_partition::replica::AcceptsCopies;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
 use corelog_storage::log::Admission;
-use corelog_storage::producers::producer_state::ProducerBatch;
 use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, WriteError};
 
 mod copies;
+mod first_batches;
 mod held;
 mod replicated;
 #[cfg(test)]
@@ -139,6 +139,7 @@ impl Intake {
         transaction: Option<&ProducerTransaction>,
         at_once_bytes: &mut usize,
     ) {
+        self.note_arrival(id, &batch.records);
         match (self.admit(id, batch.token.acks()), transaction) {
             (Ok(partition), None) => self.append_unchecked(&partition, batch, at_once_bytes),
             (Ok(partition), Some(transaction)) => {
@@ -149,7 +150,7 @@ impl Intake {
                     self.replies
                         .refuse_unless_stored(&partition, &batch.records, batch.token, why)
                 }
-                None => self.replies.refuse_unread(id, batch.token, why),
+                None => self.replies.refuse(batch.token, why),
             },
         }
     }
@@ -294,29 +295,6 @@ impl Intake {
         }
     }
 
-    fn start_of(
-        &self,
-        partition: &HostedPartition,
-        replica: &HostedReplica,
-        batch: &CheckedBatch,
-    ) -> Start {
-        let unknown = ProducerBatch::of(batch.header())
-            .filter(|batch| !replica.producers().knows(batch.producer_id));
-        let (Some(batch), Ok(leader)) = (unknown, replica.leader()) else {
-            return Start::AsUsual;
-        };
-        if leader.is_unverified() || leader.holds_batches() {
-            return Start::AsUsual;
-        }
-        let target = Target {
-            topic: partition.topic(),
-            partition: partition.id(),
-            leader_epoch: leader.epoch(),
-            log_end: replica.log().end().offset,
-        };
-        self.continuing.check(&target, &batch)
-    }
-
     /// Appends the partition's next validated batch. Returns false if it must wait for space in the log or for memory: it then heads the queue.
     fn append_checked(
         &self,
@@ -361,26 +339,10 @@ impl Intake {
                 replica.append_copy(&batch, wall)
             })
         } else {
-            let mut replica = partition.replica_mut();
-            replica
-                .producers_mut()
-                .forget_if_expired(batch.header(), || self.context.producer_expiry());
-            match self.start_of(partition, &replica, &batch) {
-                Start::Refused(why) => Outcome::Refused {
-                    why,
-                    confirm_at: Offset::ZERO,
-                },
-                start => self.counting_memory(&mut replica, |replica| {
-                    let continues = start == Start::Continues;
-                    replica.append_continuing(
-                        &batch,
-                        token.transaction(),
-                        continues,
-                        wall,
-                        now.as_ns(),
-                    )
-                }),
-            }
+            let first_batch = self.admit_first_batch(partition, batch.header());
+            self.counting_memory(&mut partition.replica_mut(), |replica| {
+                replica.append(&batch, token.transaction(), first_batch, wall, now.as_ns())
+            })
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica_mut();

@@ -1,7 +1,8 @@
 //! Limits the producer state and the aborted-transaction indexes of all partitions of a shard together.
 //!
 //! ```text
-//! idempotent producers      the shard forgets those that wrote least recently, in whichever partition
+//! idempotent producers      the shard forgets idle ones, least recent first, in whichever partition; if that is not
+//!                           enough, a partition with more than an equal share of the limit refuses new producers
 //! transactional producers   the shard forgets those whose last transaction ended `transaction.max.timeout.ms` ago; if that is not
 //!                           enough, a partition with more than an equal share of the limit refuses producers that it does not know
 //! aborted transactions      a partition with more than an equal share of the limit refuses new transactions
@@ -23,13 +24,17 @@ use crate::shared_budgets::Usage;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{ProducerId, TimestampMs};
 use corelog_io::clock::Monotonic;
-use corelog_storage::producers::producer_state::{Expiry, ProducerState};
+use corelog_storage::producers::producer_state::{Expiry, ProducerState, RetryWindow};
 
 /// The partitions' producer state is recounted once it has grown by the smallest of the three memory limits divided by this number.
 const GROWTH_PART: usize = 8;
 
 /// While transactions are refused, the partitions' memory is recounted this often, because retention and compaction shrink their indexes.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Above this multiple of the limit, which takes a catch-up through old logs, timestamps alone decide
+/// which idempotent producers are idle.
+const OVERRUN_FACTOR: usize = 2;
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -49,6 +54,8 @@ pub struct ProducerMemory {
     aborted_share_bytes: Cell<Option<usize>>,
     /// One partition's equal share of the limit for transactional producers. It is set only while the shard is over that limit.
     transactional_share_count: Cell<Option<usize>>,
+    /// The same for idempotent producers.
+    idempotent_share_count: Cell<Option<usize>>,
     warned_at: Cell<Option<Monotonic>>,
 }
 
@@ -86,6 +93,7 @@ impl ProducerMemory {
             counted_at: Cell::new(None),
             aborted_share_bytes: Cell::new(None),
             transactional_share_count: Cell::new(None),
+            idempotent_share_count: Cell::new(None),
             warned_at: Cell::new(None),
         }
     }
@@ -135,6 +143,31 @@ impl ProducerMemory {
                     state.producer_count() > share_count && state.producer(producer).is_none()
                 })
         })
+    }
+
+    /// Forgets idle producers if necessary. Returns whether the partition has memory for another
+    /// idempotent producer. No replica may be borrowed.
+    pub fn make_room_for_idempotent(&self, partition: &HostedPartition) -> bool {
+        let is_over = || {
+            let share_count = self.idempotent_share_count.get();
+            share_count.is_some_and(|count| partition.replica().producers().len() > count)
+        };
+        let has_room =
+            !self.stays_over(is_over) && partition.producers_mut().make_room(self.retry_window());
+        if !has_room && self.may_warn() {
+            tracing::warn!(
+                topic = %partition.topic(),
+                partition = %partition.id().partition,
+                producers = partition.replica().producers().len(),
+                "the memory for idempotent producers is full: new ones wait until others have been idle for 10 minutes; reuse producers"
+            );
+        }
+        has_room
+    }
+
+    fn retry_window(&self) -> RetryWindow {
+        let now_ns = self.context.clock().monotonic().as_ns();
+        RetryWindow::at(self.context.judging_time(), now_ns)
     }
 
     fn stays_over(&self, is_over: impl Fn() -> bool) -> bool {
@@ -198,31 +231,21 @@ impl ProducerMemory {
 
     fn limit_idempotent(&self, partitions: &[Rc<HostedPartition>]) {
         let count_of = |hosted: &Rc<HostedPartition>| hosted.replica().producers().len();
-        let count: usize = partitions.iter().map(count_of).sum();
-        self.idempotent_usage.set(count * PRODUCER_BYTES);
+        let total_count = || partitions.iter().map(count_of).sum::<usize>();
         let share_bytes = self.producer_count_max * PRODUCER_BYTES;
         let limit_count = self.idempotent_usage.limit_bytes(share_bytes) / PRODUCER_BYTES;
-        if count <= limit_count {
-            return;
+        let count_before = total_count();
+        if count_before > limit_count {
+            let mut window = self.retry_window();
+            if count_before > OVERRUN_FACTOR * limit_count {
+                window = window.trusting_timestamps();
+            }
+            forget_idle(partitions, count_before - limit_count / 4 * 3, window);
         }
-        let mut writes = Vec::with_capacity(count);
-        for partition in partitions {
-            writes.extend(partition.replica().producers().last_writes());
-        }
-        let excess_count = count - limit_count / 4 * 3;
-        let Some(last) = excess_count.min(writes.len()).checked_sub(1) else {
-            return;
-        };
-        let (_, &mut newest_forgotten, _) = writes.select_nth_unstable(last);
-        for partition in partitions {
-            partition.producers_mut().forget_up_to(newest_forgotten);
-        }
-        if self.may_warn() {
-            tracing::warn!(
-                limit_count,
-                "the memory for idempotent producers is full: forgetting those that wrote least recently; reuse producers or give the broker more memory"
-            );
-        }
+        let count = total_count();
+        self.idempotent_usage.set(count * PRODUCER_BYTES);
+        let share_count = (count > limit_count).then(|| limit_count / partitions.len());
+        self.idempotent_share_count.set(share_count);
     }
 
     fn has_passed(&self, since: &Cell<Option<Monotonic>>, interval: Duration) -> bool {
@@ -236,6 +259,21 @@ impl ProducerMemory {
             self.warned_at.set(Some(self.context.clock().monotonic()));
         }
         is_due
+    }
+}
+
+/// Forgets up to `count` idle producers, the least recent first.
+fn forget_idle(partitions: &[Rc<HostedPartition>], count: usize, window: RetryWindow) {
+    let mut writes = Vec::new();
+    for partition in partitions {
+        writes.extend(partition.replica().producers().idle_writes(window));
+    }
+    let Some(last) = count.min(writes.len()).checked_sub(1) else {
+        return;
+    };
+    let (_, &mut newest, _) = writes.select_nth_unstable(last);
+    for partition in partitions {
+        partition.producers_mut().forget_idle_up_to(newest, window);
     }
 }
 

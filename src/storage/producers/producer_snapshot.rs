@@ -5,8 +5,8 @@ use rkyv::rancor;
 use smallvec::SmallVec;
 
 use crate::directory::partition_files::PartitionFiles;
+use crate::producers::producer_state::FOLLOWED_PRODUCERS_MAX;
 use crate::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
-use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 use crate::transactions::aborted_index::{AbortedIndex, IndexDigest};
 use crate::transactions::index_file::{self, TransactionIndexDamage};
 use crate::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
@@ -34,7 +34,7 @@ const TRANSACTIONAL_FRAME: ChecksumFrame = ChecksumFrame {
 /// An upper bound on the file's size, checked before the file is read.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024
     + STORED_BYTES_MAX
-    + PRODUCERS_PER_PARTITION_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
+    + FOLLOWED_PRODUCERS_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
 
 /// The producers' state after every batch below an offset, in `<20 digits of the offset>.producers`:
 ///
@@ -268,15 +268,11 @@ mod tests {
         for number in 0..9 {
             for producer in 0..4 {
                 let batch = batch(producer, number * 10);
-                assert_eq!(
-                    after.check(&batch, Offset(240)),
-                    before.check(&batch, Offset(240)),
-                    "{batch:?}"
-                );
+                assert_eq!(after.check(&batch), before.check(&batch), "{batch:?}");
             }
         }
         assert!(matches!(
-            after.check(&batch(1, 30), Offset(240)),
+            after.check(&batch(1, 30)),
             Verdict::Duplicate {
                 base_offset: Offset(100),
                 ..
@@ -289,7 +285,7 @@ mod tests {
     fn the_largest_state_stays_below_the_bound() {
         let mut largest = ProducerState::default();
         for number in 0..PRODUCER_BATCHES_REMEMBERED as i32 {
-            for producer in 0..PRODUCERS_PER_PARTITION_MAX as i64 {
+            for producer in 0..FOLLOWED_PRODUCERS_MAX as i64 {
                 largest.record(
                     &batch(producer, number * 10),
                     Offset(producer),

@@ -1,18 +1,18 @@
-use std::cmp::Reverse;
-
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use crate::producers::stored_batches;
 use crate::transactions::transaction_state::TransactionState;
+use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{
     CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
 use corelog_base::record::RecordBatchHeader;
 
-/// The most idempotent producers that one partition remembers. At this limit, the least recently active 1/16 of them are forgotten, as if
-/// `producer.id.expiration.ms` had passed. Those producers may continue with any sequence, and their retries are appended again.
-pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
+mod limits;
+
+pub(crate) use limits::FOLLOWED_PRODUCERS_MAX;
+pub use limits::{LastWrite, PRODUCERS_PER_PARTITION_MAX, RetryWindow};
 
 /// How many batches are remembered per idempotent producer and partition, as in Kafka. A retry of an older batch is rejected with
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, or with DUPLICATE_SEQUENCE_NUMBER if the batch is known to have been appended.
@@ -21,8 +21,8 @@ pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 /// The largest distance at which an old sequence can be distinguished from a new sequence after a wraparound: half of the 2^31 sequences.
 const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 
-/// How long a producer whose last timestamp has expired is still kept after recovery or catch-up has read its batch, so that a retry is
-/// recognised. Clients give up sooner by default (`delivery.timeout.ms`). Kafka keeps such a producer until its next check, every 10 minutes.
+/// How long a client may still retry a batch. Clients give up sooner by default
+/// (`delivery.timeout.ms`).
 const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
 
 /// What is needed to decide whether a producer has expired: the wall clock, the monotonic clock, and `producer.id.expiration.ms`.
@@ -117,22 +117,11 @@ pub(crate) struct ProducerEntry {
     is_live: bool,
 }
 
-/// When a producer last wrote, in a form that can be compared across partitions to find the least recent producers. The offset breaks ties.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LastWrite {
-    /// The last batch came from recovery or catch-up, so only its order within the partition is known. The first field counts the producers
-    /// that wrote there later. Clients choose the timestamp, so it only breaks ties.
-    Replayed(Reverse<usize>, TimestampMs, Offset),
-    /// The last batch was seen as it was produced, at this time in nanoseconds of the monotonic clock.
-    Live(u64, Offset),
-}
-
 /// The state of one partition's idempotent producers.
 ///
-/// Rules: a batch is recorded when it is appended, before it is written, so that a retry in flight is recognised. As in Kafka, an unknown
-/// producer (never seen, expired, or forgotten at the limit) may start at any sequence, except that it must start at 0 on a log that was
-/// never written. A new epoch starts at sequence 0. Sequences wrap from 2^31 - 1 to 0.
+/// Rules: a batch is recorded when it is appended, before it is written, so that a retry in flight
+/// is recognised. A new epoch starts at sequence 0. Sequences wrap from 2^31 - 1 to 0. The caller
+/// decides where an unknown producer may start, with the help of [`Self::may_have_forgotten`].
 ///
 /// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree. That matters because compaction may then remove
 /// the batch, and a replica that is rebuilt afterwards must not expect the sequence that follows an older batch.
@@ -144,6 +133,12 @@ pub enum LastWrite {
 pub struct ProducerState {
     producers: FxHashMap<ProducerId, ProducerEntry>,
     transactions: TransactionState,
+    /// The state has seen every batch below this offset as its producer sent it. It stays 0 in a
+    /// state from a snapshot, which does not say whom its writer had forgotten.
+    complete_end: Offset,
+    highest_forgotten: Option<ProducerId>,
+    /// Until this monotonic time, a full table is not searched for idle producers again.
+    crowded_until_ns: u64,
 }
 
 impl ProducerState {
@@ -160,15 +155,28 @@ impl ProducerState {
         self.producers.contains_key(&producer_id)
     }
 
-    pub fn check(&self, batch: &ProducerBatch, log_end_offset: Offset) -> Verdict {
+    /// Whether an unknown producer may have written to the log, which ends at `log_end`.
+    pub fn may_have_forgotten(&self, producer_id: ProducerId, log_end: Offset) -> bool {
+        self.complete_end != log_end || Some(producer_id) <= self.highest_forgotten
+    }
+
+    /// Notes a stored batch of any producer. After a gap, a compacted batch or a mirror's copy,
+    /// the state may lack producers.
+    #[inline]
+    pub fn on_stored(&mut self, header: &RecordBatchHeader) {
+        if header.base_offset == self.complete_end
+            && header.record_count.checked_sub(1) == Some(header.last_offset_delta)
+            && !is_mirror_epoch(header.leader_epoch)
+        {
+            self.complete_end = header.next_offset();
+        }
+    }
+
+    /// Any sequence of an unknown producer gets `Verdict::Append`.
+    pub fn check(&self, batch: &ProducerBatch) -> Verdict {
         let starts_at_zero = batch.first_sequence == Sequence::FIRST;
         let Some(entry) = self.producers.get(&batch.producer_id) else {
-            return match log_end_offset == Offset::ZERO && !starts_at_zero {
-                true => Verdict::OutOfOrder {
-                    expected: Sequence::FIRST,
-                },
-                false => Verdict::Append,
-            };
+            return Verdict::Append;
         };
         if batch.epoch < entry.epoch {
             return Verdict::Fenced {
@@ -226,9 +234,7 @@ impl ProducerState {
             entry.push(batch.epoch, remembered, now_ns);
             return;
         }
-        if self.producers.len() >= PRODUCERS_PER_PARTITION_MAX {
-            self.forget_least_recent();
-        }
+        self.follow_leader_limit();
         let batches = SmallVec::from_slice(&[remembered]);
         let sequences_known = remembered.sequence_count();
         let entry = ProducerEntry {
@@ -243,6 +249,7 @@ impl ProducerState {
 
     /// Remembers a batch that was written earlier and is now read by recovery or catch-up.
     pub fn record_replayed(&mut self, header: &RecordBatchHeader, now_ns: u64) {
+        self.on_stored(header);
         let Some(batch) = stored_batches::sequences_of(header) else {
             return;
         };
@@ -284,8 +291,13 @@ impl ProducerState {
             && !self.transactions.is_open(batch.producer_id)
             && entry.has_expired(expiry())
         {
-            self.producers.remove(&batch.producer_id);
+            self.forget(batch.producer_id);
         }
+    }
+
+    fn forget(&mut self, producer_id: ProducerId) {
+        self.producers.remove(&producer_id);
+        self.highest_forgotten = self.highest_forgotten.max(Some(producer_id));
     }
 
     /// Whether the producer has expired under `producer.id.expiration.ms`. Also true for an unknown producer.
@@ -303,11 +315,12 @@ impl ProducerState {
     pub fn expire(&mut self, expiry: Expiry) -> usize {
         let before = self.producers.len();
         let kept_ms = RETRY_WINDOW_MS.min(expiry.after_ms);
-        self.producers.retain(|id, entry| {
-            !entry.has_expired(expiry)
-                || entry.silent_ms(expiry) < kept_ms
-                || self.transactions.is_open(*id)
+        let expired = self.producers.extract_if(|id, entry| {
+            entry.has_expired(expiry)
+                && entry.silent_ms(expiry.now_ns) >= kept_ms
+                && !self.transactions.is_open(*id)
         });
+        self.highest_forgotten = self.highest_forgotten.max(expired.map(|(id, _)| id).max());
         self.transactions.expire(expiry);
         self.producers.shrink_to(2 * self.producers.len());
         before - self.producers.len()
@@ -320,6 +333,7 @@ impl ProducerState {
         log_end_offset: Offset,
         first_lost: &FxHashMap<ProducerId, ProducerBatch>,
     ) {
+        self.complete_end = self.complete_end.min(log_end_offset);
         self.producers
             .retain(|id, entry| entry.truncate_from_end(log_end_offset, first_lost.get(id)));
     }
@@ -395,68 +409,9 @@ impl ProducerState {
     pub(crate) fn restore(&mut self, producer_id: ProducerId, entry: ProducerEntry) {
         self.producers.insert(producer_id, entry);
     }
-
-    /// Forgets a sixteenth of the producers at once, which amortizes the cost over a flood of new producers.
-    fn forget_least_recent(&mut self) {
-        self.forget_oldest(PRODUCERS_PER_PARTITION_MAX / 16 + 1);
-    }
-
-    /// When each producer without an open transaction last wrote.
-    #[doc(hidden)]
-    pub fn last_writes(&self) -> impl Iterator<Item = LastWrite> {
-        self.idle_producers().map(|(_, write)| write)
-    }
-
-    /// Forgets the producers whose last write is `newest` or older, except those with an open transaction.
-    #[doc(hidden)]
-    pub fn forget_up_to(&mut self, newest: LastWrite) {
-        for (id, _) in self.idle_producers().filter(|(_, write)| *write <= newest) {
-            self.producers.remove(&id);
-        }
-        self.producers.shrink_to_fit();
-    }
-
-    /// The producers without an open transaction and their last writes, newest first.
-    fn idle_producers(&self) -> impl Iterator<Item = (ProducerId, LastWrite)> + use<> {
-        let producers = self.producers.iter();
-        let mut idle: Vec<_> = producers
-            .filter(|(id, _)| !self.transactions.is_open(**id))
-            .collect();
-        idle.sort_unstable_by_key(|(id, entry)| Reverse((entry.last().last_offset, **id)));
-        let ranked = idle.into_iter().enumerate();
-        let writes: Vec<_> = ranked
-            .map(|(later_count, (id, entry))| (*id, entry.last_write(later_count)))
-            .collect();
-        writes.into_iter()
-    }
-
-    fn forget_oldest(&mut self, count: usize) {
-        let mut last_offsets: Vec<Offset> = self
-            .producers
-            .iter()
-            .filter(|(id, _)| !self.transactions.is_open(**id))
-            .map(|(_, entry)| entry.last().last_offset)
-            .collect();
-        let Some(last) = count.min(last_offsets.len()).checked_sub(1) else {
-            return;
-        };
-        let (_, &mut newest_forgotten, _) = last_offsets.select_nth_unstable(last);
-        self.producers.retain(|id, entry| {
-            entry.last().last_offset > newest_forgotten || self.transactions.is_open(*id)
-        });
-    }
 }
 
 impl ProducerEntry {
-    fn last_write(&self, later_count: usize) -> LastWrite {
-        let last = self.last();
-        if self.is_live {
-            LastWrite::Live(self.seen_ns, last.last_offset)
-        } else {
-            LastWrite::Replayed(Reverse(later_count), last.timestamp, last.last_offset)
-        }
-    }
-
     pub(crate) fn restored(
         epoch: ProducerEpoch,
         batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
@@ -477,11 +432,11 @@ impl ProducerEntry {
         let is_old = u64::try_from(age_ms).is_ok_and(|age_ms| age_ms >= expiry.after_ms);
         // An entry left by a truncation (`is_placeholder`) has no timestamp and awaits a retry, so it expires only after the producer's silence.
         let must_be_silent = self.is_live || self.is_placeholder();
-        is_old && (!must_be_silent || self.silent_ms(expiry) >= expiry.after_ms)
+        is_old && (!must_be_silent || self.silent_ms(expiry.now_ns) >= expiry.after_ms)
     }
 
-    fn silent_ms(&self, expiry: Expiry) -> u64 {
-        expiry.now_ns.saturating_sub(self.seen_ns) / 1_000_000
+    fn silent_ms(&self, now_ns: u64) -> u64 {
+        now_ns.saturating_sub(self.seen_ns) / 1_000_000
     }
 
     fn last(&self) -> &RememberedBatch {

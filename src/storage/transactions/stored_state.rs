@@ -1,7 +1,7 @@
 //! The transaction state as it is stored in a producer snapshot. The aborted transactions themselves are in the `.txnindex` files.
 
-use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 use crate::transactions::aborted_index::IndexDigest;
+use crate::transactions::transaction_state::TRANSACTIONAL_PRODUCERS_MAX;
 use crate::transactions::transaction_state::{
     Change, OpenTransaction, TransactionState, TransactionalProducer, UNCOMMITTED_CHANGES_MAX,
 };
@@ -11,7 +11,7 @@ use corelog_base::model::{
 
 /// An upper bound on the size of the stored state.
 pub const STORED_BYTES_MAX: u64 =
-    256 * (PRODUCERS_PER_PARTITION_MAX + UNCOMMITTED_CHANGES_MAX) as u64;
+    256 * (TRANSACTIONAL_PRODUCERS_MAX + UNCOMMITTED_CHANGES_MAX) as u64;
 
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StoredState {

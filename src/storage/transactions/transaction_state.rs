@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use crate::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
+use crate::producers::producer_state::Expiry;
 use crate::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
 use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs,
@@ -12,8 +12,11 @@ use corelog_base::model::{
 };
 use corelog_base::record::RecordBatchHeader;
 
+/// The most transactional producers whose epochs one partition remembers.
+pub const TRANSACTIONAL_PRODUCERS_MAX: usize = 10_000;
+
 /// With this many open transactions in a partition, the leader rejects any batch that would open another transaction.
-pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
+pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = TRANSACTIONAL_PRODUCERS_MAX / 2;
 
 /// The most entries in the undo log, which lets a truncation revert state changes above the high watermark. At this limit, the oldest change is
 /// treated as if the high watermark had passed it, so its transaction may become stable early. That is safe for consumers, because a
@@ -72,7 +75,7 @@ pub(super) struct Change {
 /// - A producer's first transactional batch after a marker opens a transaction, and its next marker ends it.
 /// - A transaction is *unstable* until the high watermark has passed its marker.
 /// - An aborted transaction has an index entry if the log had one of its batches.
-/// - A producer with an open transaction is never forgotten. Above `PRODUCERS_PER_PARTITION_MAX` producers, the oldest 1/16 of the others
+/// - A producer with an open transaction is never forgotten. Above `TRANSACTIONAL_PRODUCERS_MAX` producers, the oldest 1/16 of the others
 ///   are forgotten.
 #[derive(Clone, Debug, Default)]
 pub struct TransactionState {
@@ -260,7 +263,7 @@ impl TransactionState {
             before,
             ended,
         });
-        if self.producers.len() > PRODUCERS_PER_PARTITION_MAX {
+        if self.producers.len() > TRANSACTIONAL_PRODUCERS_MAX {
             self.forget_oldest();
         }
     }

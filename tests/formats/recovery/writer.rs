@@ -182,10 +182,7 @@ impl Writer {
         }
         if let Some(batch) = ProducerBatch::of(&header) {
             if check {
-                assert_eq!(
-                    self.producers.check(&batch, log_end_offset),
-                    Verdict::Append
-                );
+                assert_eq!(self.producers.check(&batch), Verdict::Append);
             }
             self.producers.record(
                 &batch,

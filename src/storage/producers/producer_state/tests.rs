@@ -1,8 +1,5 @@
 use super::*;
 
-const NEVER_WRITTEN: Offset = Offset::ZERO;
-const WRITTEN: Offset = Offset(1_000);
-
 fn batch_of(producer: i64, epoch: i16, first: i32, count: i32) -> ProducerBatch {
     ProducerBatch {
         producer_id: ProducerId(producer),
@@ -18,7 +15,7 @@ fn batch(first: i32, count: i32) -> ProducerBatch {
 
 /// Checks the sequence of `batch`. If the verdict is `Append`, records the batch at base offset `base`.
 fn append(state: &mut ProducerState, batch: ProducerBatch, base: i64) -> Verdict {
-    let verdict = state.check(&batch, Offset(base));
+    let verdict = state.check(&batch);
     if verdict == Verdict::Append {
         let last = base + i64::from(distance(batch.first_sequence, batch.last_sequence));
         state.record(
@@ -40,21 +37,31 @@ fn duplicate(base: i64, last: i64) -> Verdict {
     }
 }
 
+/// A window that ends `ms` after the batches of `append`.
+fn window_after(ms: u64) -> RetryWindow {
+    RetryWindow::at(TimestampMs(i64::MAX), ms * 1_000_000)
+}
+
 #[test]
-fn the_first_sequence_on_a_never_written_log_is_0() {
-    let state = ProducerState::default();
-    assert_eq!(
-        state.check(&batch(3, 2), NEVER_WRITTEN),
-        Verdict::OutOfOrder {
-            expected: Sequence::FIRST
-        }
-    );
-    assert_eq!(state.check(&batch(0, 2), NEVER_WRITTEN), Verdict::Append);
-    assert_eq!(
-        state.check(&batch(3, 2), WRITTEN),
-        Verdict::Append,
-        "the producer may have been forgotten"
-    );
+fn only_a_state_that_has_seen_the_whole_log_knows_that_a_producer_is_new() {
+    let stored = |offset, record_count| RecordBatchHeader {
+        base_offset: Offset(offset),
+        last_offset_delta: 0,
+        record_count,
+        ..header(0, 0)
+    };
+    let (mut state, new) = (ProducerState::default(), ProducerId(1));
+    assert!(state.may_have_forgotten(new, Offset(1)));
+    state.record_replayed(&stored(0, 1), 0);
+    assert!(!state.may_have_forgotten(new, Offset(1)));
+    for (offset, record_count) in [(2, 1), (1, 0)] {
+        let mut compacted = state.clone();
+        compacted.record_replayed(&stored(offset, record_count), 0);
+        assert!(compacted.may_have_forgotten(new, Offset(offset + 1)));
+    }
+    assert_eq!(state.expire(expiry_after(2 * DAY_MS)), 1);
+    assert!(state.may_have_forgotten(ProducerId(7), Offset(1)));
+    assert!(!state.may_have_forgotten(ProducerId(8), Offset(1)));
 }
 
 #[test]
@@ -254,7 +261,7 @@ fn verdict_after_replay(replayed: RecordBatchHeader, sent: RecordBatchHeader) ->
     state.record_replayed(&replayed, 0);
     state.expire(expiry_after(1));
     state.forget_if_expired(&sent, || expiry_after(1));
-    state.check(&ProducerBatch::of(&sent).unwrap(), WRITTEN)
+    state.check(&ProducerBatch::of(&sent).unwrap())
 }
 
 #[test]
@@ -310,32 +317,43 @@ fn a_producer_whose_batches_were_all_truncated_does_not_expire_for_lack_of_a_tim
 }
 
 #[test]
-fn at_the_limit_the_least_recently_written_are_forgotten() {
-    let mut state = ProducerState::default();
-    for number in 0..PRODUCERS_PER_PARTITION_MAX as i64 {
+fn a_full_table_forgets_only_producers_that_can_no_longer_retry_and_the_oldest_first() {
+    let (mut state, end) = (ProducerState::default(), PRODUCERS_PER_PARTITION_MAX as i64);
+    for number in 0..end {
+        assert!(state.make_room(window_after(0)));
         append(&mut state, batch_of(number, 0, 0, 1), number);
     }
-    let end = PRODUCERS_PER_PARTITION_MAX as i64;
+    assert!(!state.make_room(window_after(RETRY_WINDOW_MS - 1_000)));
+    assert_eq!(state.check(&batch_of(0, 0, 0, 1)), duplicate(0, 0));
     append(&mut state, batch_of(0, 0, 1, 1), end);
-    append(&mut state, batch_of(end, 0, 0, 1), end + 1);
-    assert!(
-        state.len() < PRODUCERS_PER_PARTITION_MAX
-            && state.len() > PRODUCERS_PER_PARTITION_MAX * 9 / 10
-    );
-    assert_eq!(
-        state.check(&batch_of(0, 0, 1, 1), WRITTEN),
-        duplicate(end, end),
-        "it wrote lately"
-    );
-    assert_eq!(
-        state.check(&batch_of(1, 0, 5, 1), WRITTEN),
-        Verdict::Append,
-        "it is forgotten"
-    );
-    assert_eq!(
-        state.check(&batch_of(end - 1, 0, 0, 1), WRITTEN),
-        duplicate(end - 1, end - 1)
-    );
+    assert!(state.make_room(window_after(RETRY_WINDOW_MS)));
+    let known = [0, 1, end / 10].map(|id| state.knows(ProducerId(id)));
+    assert_eq!(known, [true, false, true]);
+}
+
+#[test]
+fn a_follower_keeps_as_many_recent_producers_as_its_leader_admits() {
+    let (mut state, max) = (ProducerState::default(), PRODUCERS_PER_PARTITION_MAX as i64);
+    for number in 0..max + max / 4 {
+        append(&mut state, batch_of(number, 0, 0, 1), number);
+        assert!(state.len() <= FOLLOWED_PRODUCERS_MAX);
+        assert!(state.knows(ProducerId((number + 1 - max).max(0))));
+    }
+}
+
+#[test]
+fn a_replayed_producer_with_an_old_timestamp_gets_time_to_reconnect() {
+    let mut state = ProducerState::default();
+    state.record_replayed(&header(0, 0), 0);
+    let written_at = header(0, 0).max_timestamp;
+    let idle_counts = [
+        window_after(59_000),
+        window_after(60_000),
+        window_after(0).trusting_timestamps(),
+        RetryWindow::at(written_at, 0).trusting_timestamps(),
+    ]
+    .map(|window| state.idle_writes(window).count());
+    assert_eq!(idle_counts, [0, 1, 1, 0]);
 }
 
 fn truncate(state: &mut ProducerState, end: i64, first_lost: ProducerBatch) {
@@ -352,7 +370,7 @@ fn after_any_truncation_only_the_first_lost_batch_is_accepted() {
         append(&mut state, batch(at, 1), at.into());
     }
     truncate(&mut state, 11, batch(11, 1));
-    assert_eq!(state.check(&batch(10, 1), WRITTEN), duplicate(10, 10));
+    assert_eq!(state.check(&batch(10, 1)), duplicate(10, 10));
     for end in [7, 3, 0] {
         truncate(&mut state, end.into(), batch(end, 1));
         for sequence in 0..12 {
@@ -363,7 +381,7 @@ fn after_any_truncation_only_the_first_lost_batch_is_accepted() {
                     expected: Sequence(end),
                 }
             };
-            assert_eq!(state.check(&batch(sequence, 1), WRITTEN), verdict);
+            assert_eq!(state.check(&batch(sequence, 1)), verdict);
         }
     }
 }
@@ -391,9 +409,10 @@ fn producers_of_different_partitions_are_forgotten_by_the_time_of_their_last_wri
         };
         partitions[partition].record(&batch, Offset(id), Offset(id), TimestampMs(0), id as u64);
     }
-    let newest_forgotten = partitions[0].last_writes().max().unwrap();
+    let window = window_after(RETRY_WINDOW_MS + 1);
+    let newest_forgotten = partitions[0].idle_writes(window).max().unwrap();
     for state in &mut partitions {
-        state.forget_up_to(newest_forgotten);
+        state.forget_idle_up_to(newest_forgotten, window);
     }
     assert_eq!(partitions.map(|state| state.len()), [0, 3]);
 }

@@ -14,7 +14,7 @@ use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::lifecycle::created_replicas::{self, CreatedReplicas};
 use corelog_shard::lifecycle::recovered_set::RecoveredSet;
-use corelog_shard::lifecycle::{missing, open_batch, opening};
+use corelog_shard::lifecycle::{missing, open_batch, opening, unbounded_losses};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::{self, GivenUp, LogDirs, LogDirsError, StartedLogDirs};
 use corelog_shard::upkeep::strays::log_stray_directories;
@@ -79,6 +79,16 @@ impl LogStart<'_> {
         }
 
         missing::hold_at_start(&log_dirs, config, image, &created, &started.given_up);
+        for (_, log_dir) in log_dirs.in_use() {
+            let marked = unbounded_losses::hold_at_start(
+                &log_dirs,
+                log_dir,
+                image,
+                config.node_id,
+                &created,
+            );
+            doubtful.extend(offline_if_failed(&log_dirs, log_dir, marked)?.unwrap_or_default());
+        }
 
         let threads = usize::from(shard_count);
         let opened = RecoveredSet::new(

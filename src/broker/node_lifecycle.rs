@@ -19,6 +19,7 @@ use corelog_controller::{
     ClusterView, ControllerCommand, ControllerError, LifecycleState, ScramChange,
 };
 use corelog_io::answer::{Answer, AnswerSender, answer};
+use corelog_io::blocking;
 use corelog_io::executor;
 use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
@@ -29,6 +30,7 @@ use corelog_metadata::{
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, Message};
+use corelog_shard::lifecycle::unbounded_losses;
 use corelog_shard::log_dirs::LogDirs;
 
 use super::StopError;
@@ -213,6 +215,8 @@ async fn join(
 /// Gets the broker unfenced. Completes when the shards lead their partitions and have been sent the command to accept clients.
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
+    let log_dirs = shards.log_dirs.clone();
+    blocking::run(move || unbounded_losses::remove_reported_marks(&log_dirs)).await;
     shards.log_dirs.clear_stale_marks();
     // The controller now knows which replicas may lack synced records, so their stale marks were cleared. Save the table of replica locations
     // that holds those marks. If this fails, a shard saves it later. A restart before then would only report the same replicas once more.

@@ -33,14 +33,17 @@ pub(super) enum ClusterCommand {
     /// Run a preferred leader election, or an unclean election for a partition without a leader.
     Elect {
         /// Elect a leader for only one partition of this topic [default: all partitions of all topics]
-        #[arg(requires = "partition")]
+        #[arg(requires = "partition", group = "partitions")]
         topic: Option<String>,
         /// The partition number.
         partition: Option<i32>,
         /// Allow an out-of-sync replica to become leader. Records that it lacks are lost permanently. If the logs of all running replicas are
         /// missing, the partition starts empty.
-        #[arg(long, requires = "topic")]
+        #[arg(long, requires = "partitions")]
         unclean: bool,
+        /// Run the unclean election for every partition without a leader.
+        #[arg(long, requires = "unclean", group = "partitions")]
+        all: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -137,6 +140,7 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
             topic,
             partition,
             unclean,
+            all: _,
             json,
             cluster,
         } => {

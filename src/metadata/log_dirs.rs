@@ -40,12 +40,14 @@ pub struct ReportedLogDir {
 
 /// Why logs are missing although no disk has failed. A report has an extra offline entry for each directory with a gap. The gap is a suffix of
 /// that entry's path, so that the record keeps its layout, and an older release shows it as part of the path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogDirGap {
     /// The directory has replicas, and has left `log.dirs`.
     Unlisted,
     /// The directory is online, and lacks partition directories that it had.
     LacksLogs,
+    /// The directory is online, and has lost a journal file or an ack buffer with acknowledged records.
+    LacksJournal,
 }
 
 impl LogDirGap {
@@ -53,6 +55,8 @@ impl LogDirGap {
         match self {
             Self::Unlisted => " (not in log.dirs)",
             Self::LacksLogs => " (lacks logs)",
+            // An older controller must recognize a gap too, or it would refuse the unclean election.
+            Self::LacksJournal => " (journal) (lacks logs)",
         }
     }
 
@@ -66,7 +70,7 @@ impl LogDirGap {
 
     /// Splits the path of a report's entry into the gap and the directory's path. `None` for an ordinary entry.
     pub fn parse(entry: &str) -> Option<(Self, &str)> {
-        let mut all = [Self::Unlisted, Self::LacksLogs].into_iter();
+        let mut all = [Self::Unlisted, Self::LacksJournal, Self::LacksLogs].into_iter();
         all.find_map(|gap| Some((gap, entry.strip_suffix(gap.suffix())?)))
     }
 }

@@ -13,7 +13,7 @@ use corelog_storage::journal::block::BlockBuilder;
 use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::released_names::prepare;
 
-use crate::broker::{Broker, new_directory, until};
+use crate::broker::{Broker, corelog, new_directory, until};
 use crate::memory::memory_group;
 use crate::produce::{batch_of, create_topic, expect_value, log_end, produce};
 use crate::small_disk::SmallDisk;
@@ -67,7 +67,7 @@ fn crash_with_journal(data: &Path, partition_count: i32, batch_count: i64, value
 }
 
 #[test]
-fn a_journal_that_ends_inside_its_last_batch_keeps_the_batches_before_it() {
+fn a_shortened_journal_keeps_its_whole_batches_once_the_loss_is_accepted() {
     let data = new_directory();
     crash_with_journal(data.path(), 1, 100, b"a value");
     let path = data.path().join("__journal/0.ring");
@@ -79,6 +79,19 @@ fn a_journal_that_ends_inside_its_last_batch_keeps_the_batches_before_it() {
     fs::write(&path, &ring[..last_value]).unwrap();
 
     let broker = Broker::start(data.path(), &[]);
+    let address = broker.address().to_string();
+    let elected = corelog(&["cluster", "elect", "t", "0", "--unclean", "-b", &address]);
+    assert!(elected.status.success(), "{elected:?}");
+    let health = corelog(&[
+        "cluster",
+        "health",
+        "--wait",
+        "--timeout",
+        "60s",
+        "-b",
+        &address,
+    ]);
+    assert!(health.status.success(), "{health:?}");
     let mut client = broker.client();
     for offset in 0..99 {
         expect_value(&mut client, "t", offset, b"a value");
@@ -87,10 +100,9 @@ fn a_journal_that_ends_inside_its_last_batch_keeps_the_batches_before_it() {
         produce(&mut client, "t", batch_of(&[b"next"])).unwrap(),
         100
     );
-    until("the ring and the segment are set aside", || {
-        broker.metric("corelog_set_aside_files") == 2
+    until("the torn batch is set aside", || {
+        broker.metric("corelog_set_aside_files") == 1
     });
-    broker.await_log("__set_aside/__journal/0.ring.1.saved");
     broker.stop();
 }
 

@@ -100,6 +100,9 @@ impl NodeFault {
                 let state = match gap {
                     LogDirGap::Unlisted => "is offline: it has replicas, but is not in log.dirs",
                     LogDirGap::LacksLogs => "lacks the logs of replicas that the broker had",
+                    LogDirGap::LacksJournal => {
+                        "has lost a journal file, so its only replicas may lack acknowledged records"
+                    }
                 };
                 format!("{LOG_DIR_PREFIX}{path} of node {node} {state}")
             } else if self.log_dir().is_some() {
@@ -165,6 +168,13 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
     let gaps = gaps.into_iter().filter_map(|entry| {
         let (node, (gap, path)) = (entry.node, entry.gap()?);
         let action = match gap {
+            LogDirGap::LacksJournal => {
+                let description = format!(
+                    "accept the loss in {path} of node {node}; logs keep their intact records, and may assign the lost offsets again. \
+                     First start all brokers that can return, because this affects every partition without a leader"
+                );
+                return Some(Remedy::new(description, "corelog cluster elect --unclean --all"));
+            }
             LogDirGap::Unlisted => format!("add {path} to log.dirs of node {node}"),
             LogDirGap::LacksLogs => {
                 format!("correct log.dirs or the mounts of node {node}, or put the partition directories back into {path}")

@@ -196,7 +196,7 @@ fn remedy(reason: UnavailableReason) -> Remedy {
             RESTART_COMMAND,
         ),
         UnavailableReason::LogMissing => (
-            "correct log.dirs or the mounts, and restart the broker",
+            "if a directory is missing, correct log.dirs or the mounts, and restart the broker",
             RESTART_COMMAND,
         ),
         UnavailableReason::Recovering => (

@@ -45,6 +45,8 @@ pub struct LogFacts<'a> {
     pub has_writes_in_flight: bool,
     pub has_transactions: bool,
     pub has_open_transaction: bool,
+    /// A recovery has found that the log may have lost records.
+    pub has_had_loss: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@
 use std::time::Duration;
 
 use super::facts::{Disk, Facts, Metadata};
-use super::standing::is_relied_on;
+use super::standing::{is_counted_on, is_relied_on};
 use super::wait::Wait;
 use super::{bounds, divergence, following};
 use corelog_base::model::mirror::is_mirror_epoch;
@@ -173,8 +173,15 @@ fn without_leader(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -
         && facts.damage.is_none()
         && !is_delayed
         && (state.replicas.iter().all(has_reported) || waited >= REPLICA_REPORT_TIMEOUT);
-    // A damaged log reports its full length too. A shorter leader would truncate the records after the damage.
-    let request = report_then_elect(facts, metadata, facts.log.end, is_election_due);
+    // If all replicas report an empty log, the controller concludes that none was ever written.
+    let may_be_emptied =
+        facts.log.end.offset == Offset::ZERO && facts.log.has_had_loss && !is_counted_on(state, me);
+    let request = if may_be_emptied {
+        is_election_due.then_some(RequestedChange::ElectUnclean)
+    } else {
+        // A damaged log reports its full length too. A shorter leader would truncate the records after the damage.
+        report_then_elect(facts, metadata, facts.log.end, is_election_due)
+    };
     Step::without_role(Action::Wait(wait), request)
 }
 

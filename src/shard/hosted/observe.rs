@@ -8,6 +8,7 @@ use corelog_base::model::TopicPartition;
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_partition::recovery::facts::{Configs, Disk, Facts, LogFacts, Metadata, Stream};
 use corelog_partition::recovery::step::{Action, Step, next_step};
+use corelog_partition::replica::KeepsLossMarks;
 use corelog_writer::disk_guard::Room;
 
 /// The metadata of the partition `id`, whose state is `state`.
@@ -73,6 +74,7 @@ impl HostedPartition {
                 has_writes_in_flight: replica.durable_end() < end.offset,
                 has_transactions: !transactions.is_empty(),
                 has_open_transaction: transactions.open_transactions().len() > 0,
+                has_had_loss: replica.loss_marks().iter().any(|mark| !mark.is_deferral()),
             },
             damage,
             disk: self.disk(context),

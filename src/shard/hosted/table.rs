@@ -31,7 +31,7 @@ pub enum OpenReason {
     Start,
     /// The replica may have no directory: the broker had not finished creating it before it stopped, or another broker will supply its log.
     UnfinishedCreation,
-    /// An operator has given up the replica's missing log.
+    /// An operator has given up the replica's missing log, or the missing end of it.
     GivenUp,
     Truncation {
         /// The reopened log must start at or below this offset. Otherwise it has lost segments.

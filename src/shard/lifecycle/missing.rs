@@ -172,10 +172,10 @@ pub(super) async fn release_due(
     let mut released = BTreeSet::new();
     for (index, releases) in due {
         // The journal has kept the replicas' newest records, in case their directories return. Drop them, because the new logs start empty.
-        let (log_dir, ids) = (
-            log_dirs.get(index).clone(),
-            releases.keys().copied().collect(),
-        );
+        // An incomplete log keeps its records, and so its entries.
+        let log_dir = log_dirs.get(index).clone();
+        let ids = releases.keys().copied();
+        let ids = ids.filter(|id| !log_dirs.is_incomplete(*id)).collect();
         if log_dir.failure().is_none()
             && let Err(error) = blocking::run(move || log_dir.stored_journal().release(&ids)).await
         {
@@ -193,7 +193,7 @@ pub(super) async fn release_due(
                 }
                 Release::GivenUp => {
                     let topic = image.topic_by_id(id.topic).map(|topic| topic.name.as_str());
-                    tracing::warn!(topic, partition = %id.partition, "an unclean election has given up the records of a missing log");
+                    tracing::warn!(topic, partition = %id.partition, "an unclean election has given up the missing records of a log");
                     OpenReason::GivenUp
                 }
             };

@@ -26,3 +26,4 @@ pub(super) mod roles;
 pub(super) mod test_role;
 pub(super) mod truncations;
 pub(super) mod truncator;
+pub mod unbounded_losses;

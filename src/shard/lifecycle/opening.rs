@@ -18,6 +18,7 @@ use crate::hosted::table::OpenReason;
 use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::lifecycle::losses::{self, Findings};
 use crate::lifecycle::replica_config::{log_settings, new_replica};
+use crate::lifecycle::unbounded_losses;
 use crate::log_dirs::Placing;
 use corelog_base::config::{BrokerConfig, ConfigError, TopicConfig};
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
@@ -86,6 +87,12 @@ pub fn under_config(to_open: PartitionToOpen, config: &BrokerConfig) -> Partitio
         syncs_transactions: config.syncs_transactions(),
         ..to_open
     }
+}
+
+/// Whether a mirror still copies into the topic, and so can supply lost records again.
+pub(super) fn is_copying_mirror(topic: &Topic) -> bool {
+    let mirror = topic.overrides.get(MIRROR_CONFIG);
+    mirror.and_then(MirrorState::of_config) == Some(MirrorState::Copying)
 }
 
 /// Whether the partition only awaits a long recovery. Its journal entries are then synced in its segments.
@@ -258,12 +265,7 @@ impl PartitionToOpen {
     /// Whether a leader or a mirror's source can replace a damaged end of the log. A salvage would
     /// fill those offsets with empty batches.
     fn can_fetch_again(&self) -> bool {
-        let mirror = self
-            .topic
-            .overrides
-            .get(MIRROR_CONFIG)
-            .and_then(MirrorState::of_config);
-        self.state().is_replicated() || mirror == Some(MirrorState::Copying)
+        self.state().is_replicated() || is_copying_mirror(&self.topic)
     }
 
     fn replay_target(&self, directory: &Path) -> ReplayTarget {
@@ -461,6 +463,9 @@ impl PartitionToOpen {
                 marks.all
             }
         };
+        if matches!(self.open_reason, OpenReason::GivenUp) {
+            unbounded_losses::accept(&directory)?;
+        }
         // An only replica still has this file if its salvage was not possible.
         let known_damage = if expected != Expected::Nothing {
             scrub_files::read_damage(&directory)

@@ -380,6 +380,11 @@ impl LogDirs {
         let log_dir = self.get(index);
         match log_dir.failure().filter(|_| self.has_table()) {
             Some(why) => Err(format!("{} is offline: {why}", log_dir.path().display()).into()),
+            None if self.is_incomplete(id) => Err(format!(
+                "its newest records may be lost with a journal file of {}",
+                log_dir.path().display()
+            )
+            .into()),
             None if self.is_missing(id) => {
                 Err(format!("its log is missing from {}", log_dir.path().display()).into())
             }

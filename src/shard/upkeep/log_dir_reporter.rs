@@ -66,15 +66,19 @@ impl LogDirReporter {
             is_offline: log_dirs.is_abandoned(dir),
             is_cordoned_in_file: is_cordoned_in_file(dir),
         });
-        let with_gaps = missing.iter().filter_map(|id| log_dirs.index_of(*id));
-        let gaps = BTreeSet::from_iter(with_gaps).into_iter().map(|index| {
+        let with_gaps = missing.iter().filter_map(|id| {
+            let index = log_dirs.index_of(*id)?;
             let gap = if log_dirs.has_left_log_dirs(index) {
                 LogDirGap::Unlisted
+            } else if log_dirs.is_incomplete(*id) {
+                LogDirGap::LacksJournal
             } else {
                 LogDirGap::LacksLogs
             };
-            gap.entry_for(&absolute_path(log_dirs.get(index).path()))
+            Some((index, gap))
         });
+        let gaps = (BTreeSet::from_iter(with_gaps).into_iter())
+            .map(|(index, gap)| gap.entry_for(&absolute_path(log_dirs.get(index).path())));
         let mut offline_replicas = log_dirs.offline_replicas();
         // Drop replicas that are no longer assigned here: the table of replica locations keeps a replica until its shard has deleted it.
         offline_replicas.retain(|id| {

@@ -43,6 +43,9 @@
 //! | 21 | An ack buffer, on the same boot and mount | As for a ring. Its entries are replayed after the ring's. |
 //! | 22 | An ack buffer with fewer blocks than its ring's header reports, on the same boot and mount | Data loss in that buffer. Its entries are unverified. |
 //! | 23 | An ack buffer after a reboot or a remount | The consecutive blocks from its header's tail are replayed. Nothing counts as damage. |
+//!
+//! A file that is missing, outdated, shortened or empty leaves no trace of the offsets that it had. Such a loss is *unbounded*: a partition
+//! without another replica then waits for an operator.
 
 pub mod ack_buffers;
 pub mod block;

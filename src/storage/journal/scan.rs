@@ -105,6 +105,8 @@ pub struct ScannedRing {
     intact_below: BlockSequence,
     /// An upper bound on the trust of every entry in this ring file.
     trust: Trust,
+    /// Set for an ack buffer that has fewer blocks than its ring's header reports.
+    is_outdated: bool,
 }
 
 impl ScannedRing {
@@ -188,6 +190,7 @@ impl ScannedRing {
             salvaged: Salvaged::default(),
             intact_below: BlockSequence(u64::MAX),
             trust,
+            is_outdated: false,
         }
     }
 
@@ -217,7 +220,27 @@ impl ScannedRing {
         let trust = stale_from.map_or(trust, |_| Trust::Unverified);
         let mut buffer = Self::scan(path, (id, trust), has_lost_unsynced, on_entry)?;
         buffer.damage = buffer.damage.or(stale_from.map(RingDamage::Hole));
+        buffer.is_outdated = stale_from.is_some();
         Ok(buffer)
+    }
+
+    /// Whether blocks may be gone without a trace, so that nothing bounds the offsets that they had.
+    pub fn has_unbounded_loss(&self) -> bool {
+        match self.damage {
+            None => false,
+            Some(RingDamage::Hole(_)) => self.is_outdated,
+            Some(RingDamage::Header) => self.runs.is_empty(),
+            Some(RingDamage::Size {
+                found_bytes,
+                expected_bytes,
+            }) => found_bytes < expected_bytes,
+            Some(
+                RingDamage::Missing
+                | RingDamage::Foreign
+                | RingDamage::Manifest
+                | RingDamage::ManifestMissing,
+            ) => true,
+        }
     }
 
     /// Removes the damaged blocks from `runs`, and stores the entries that can be salvaged from them in `salvaged`.

@@ -67,6 +67,8 @@ pub struct StoredJournal {
     /// The scanned journal files, indexed by `Source` and then by shard.
     rings: [Vec<ScannedRing>; Source::ALL.len()],
     losses: Vec<JournalLoss>,
+    /// The manifest is unusable, and a shard's ring or ack buffer may be missing too.
+    may_lack_files: bool,
     /// The shard that each partition had, as far as that is known. Empty without `losses`.
     shards: BTreeMap<TopicPartition, ShardId>,
     /// The partitions with entries in the journal files, whether or not the manifest has invalidated those entries.
@@ -188,6 +190,9 @@ impl StoredJournal {
         // entries as `Trust::Unverified`, because only the manifest records which of them were invalidated.
         for shard in (0..u16::MAX).map(ShardId) {
             let Some(header) = scan::header(&ring_path(data, shard))? else {
+                let paths = [ring_path(data, shard), ack_buffers::path(data, shard)];
+                journal.may_lack_files |=
+                    shard.0 == 0 || paths.iter().any(|path| File::open(path).is_ok());
                 break;
             };
             let buffer_id = header.id.of_ack_buffer();
@@ -195,6 +200,8 @@ impl StoredJournal {
             if buffer.is_some_and(|buffer| buffer.id == buffer_id) {
                 let id = (buffer_id, Trust::Unverified);
                 journal.read_ring((Source::AckBuffer, shard), id, false, &mut on_entry)?;
+            } else {
+                journal.may_lack_files = true;
             }
             let id = (header.id, Trust::Unverified);
             journal.read_ring((Source::Ring, shard), id, false, &mut on_entry)?;

@@ -111,6 +111,7 @@ def damage_a_single_broker(binary: str, folder: pathlib.Path, name: str) -> None
             cluster.script("restart", 1)
             until("the broker logs that it is ready", lambda: "ready:" in log.read_text())
             has(log.read_text(), reason, "may have lost acknowledged records.*one-0,two-0")
+            run(binary, "cluster", "elect", "--unclean", "--all", "-b", cluster.bootstrap)
         topics[1].confirm(1, "z")
         expect_served(topics[1], 1, "z")
 

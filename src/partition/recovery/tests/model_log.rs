@@ -85,6 +85,7 @@ impl ModelLog {
             has_writes_in_flight: false,
             has_transactions: false,
             has_open_transaction: false,
+            has_had_loss: false,
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Tracks the replicas that have no directory: those whose log is missing, and those that have never been created.
+//! A log that has lost its end with a journal file waits like a missing one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
 
 use super::LogDirs;
@@ -14,6 +16,10 @@ pub(super) struct Absences {
     /// The replicas whose log may have had records, and is in none of the log directories. They are offline, and are not created again.
     /// Each has the time since which the metadata has shown its log on another broker.
     pub missing: BTreeMap<TopicPartition, Option<Monotonic>>,
+    /// Those of `missing` whose directory exists, but may lack the records of a journal file.
+    pub incomplete: BTreeSet<TopicPartition>,
+    /// The files that mark such losses of replicated partitions, until the controller knows of them.
+    pub marks_to_report: Vec<PathBuf>,
     /// The replicas whose creation has not succeeded yet. They have had no records.
     pub uncreated: BTreeSet<TopicPartition>,
 }
@@ -22,6 +28,24 @@ impl LogDirs {
     /// Keeps the replica offline until [`Self::release_missing`], because its log is missing.
     pub fn hold_missing(&self, id: TopicPartition) {
         self.absences().missing.insert(id, None);
+    }
+
+    /// Like [`Self::hold_missing`], for a log that may lack the records of a journal file.
+    pub fn hold_incomplete(&self, id: TopicPartition) {
+        self.hold_missing(id);
+        self.absences().incomplete.insert(id);
+    }
+
+    pub fn is_incomplete(&self, id: TopicPartition) -> bool {
+        self.absences().incomplete.contains(&id)
+    }
+
+    pub fn add_mark_to_report(&self, mark: PathBuf) {
+        self.absences().marks_to_report.push(mark);
+    }
+
+    pub fn take_marks_to_report(&self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.absences().marks_to_report)
     }
 
     pub fn is_missing(&self, id: TopicPartition) -> bool {
@@ -48,7 +72,9 @@ impl LogDirs {
 
     /// Allows an empty replica in place of a missing log.
     pub fn release_missing(&self, id: TopicPartition) {
-        self.absences().missing.remove(&id);
+        let mut absences = self.absences();
+        absences.missing.remove(&id);
+        absences.incomplete.remove(&id);
     }
 
     /// Records that another broker supplies the records of a replica in an unlisted directory. The old copy is then outdated, as after a move.

@@ -29,6 +29,10 @@ pub trait CrashEvidence {
 
     /// The most that `partition` has lost in any of the damaged files that may affect it. `None` if there is no such file.
     fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries>;
+
+    /// Whether `partition` may have lost acknowledged records whose offsets are unknown, because a
+    /// whole file or its end is missing or outdated.
+    fn has_unbounded_loss(&self, partition: TopicPartition) -> bool;
 }
 
 impl CrashEvidence for StoredJournal {
@@ -46,6 +50,16 @@ impl CrashEvidence for StoredJournal {
                 unknown_count: one.unknown_count.max(other.unknown_count),
                 spares_transactions: one.spares_transactions && other.spares_transactions,
             })
+    }
+
+    fn has_unbounded_loss(&self, partition: TopicPartition) -> bool {
+        let is_unbounded = |loss: &JournalLoss| {
+            let mut files = self.rings.iter().flatten();
+            let is_of_loss = |path| loss.ring.is_none() || loss.path == path;
+            self.may_lack_files
+                || files.any(|file| file.has_unbounded_loss() && is_of_loss(file.path.as_path()))
+        };
+        (self.losses.iter()).any(|loss| self.may_affect(loss, partition) && is_unbounded(loss))
     }
 
     fn note_power_loss(&self) {

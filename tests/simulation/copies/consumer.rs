@@ -111,20 +111,12 @@ impl Consumer {
             think(400).await;
             (self.connection, self.era) = (load.any_broker(), load.era.get());
             let committed_end = load.history(self.topic).borrow().committed_end;
-            let asked_at = load.now();
             let Some(latest) = self.offset_at(LATEST).await else {
                 continue;
             };
             load.on_done(self.topic, Work::ListLatest);
-            load.next_poll().await;
-            // A broker that saw the voters exit cannot tell if they restart behind a network partition.
-            let deserted_at = load
-                .deserted_at
-                .borrow()
-                .get(&self.connection.broker)
-                .copied();
             assert!(
-                latest >= committed_end || deserted_at >= Some(asked_at),
+                latest >= committed_end,
                 "the latest offset is stale: broker {} ends {:?} at {latest}, after {committed_end} was committed",
                 self.connection.broker,
                 self.topic

@@ -78,8 +78,6 @@ pub struct Load {
     pub is_calm: Cell<bool>,
     /// There has been no controller majority for longer than a lease lasts, so acks=1 is as safe as acks=all.
     pub is_leaseless: Cell<bool>,
-    /// When each broker last believed that a majority of the voters had exited.
-    pub deserted_at: RefCell<BTreeMap<i32, Duration>>,
     /// When each kind of work last succeeded, for each topic.
     done_at: [[Cell<Duration>; 4]; 3],
     /// Whether running replicas of each topic may have their newest records only in memory.
@@ -119,7 +117,6 @@ impl Load {
             uses_fetch_sessions,
             is_calm: Cell::new(false),
             is_leaseless: Cell::new(false),
-            deserted_at: RefCell::default(),
             done_at: Default::default(),
             is_caching: Default::default(),
             journals: RefCell::default(),

@@ -63,8 +63,7 @@ impl Producer {
             (self.load.era.get(), Sequence(0), VecDeque::new(), -1);
         while !(self.load.is_over.get() && open.is_empty()) {
             think(150).await;
-            // A log that does not know the producer takes any sequence, so that a second batch could overtake a refused first.
-            let open_max = if last >= 0 && self.topic == Topic::Kept {
+            let open_max = if self.topic == Topic::Kept {
                 1 + up_to(3)
             } else {
                 1

@@ -37,6 +37,7 @@ mod journal_faults;
 mod lasting_faults;
 mod losses;
 mod lost_deletion;
+mod lost_journals;
 mod lost_manifests;
 mod lost_records;
 mod majority_loss;
@@ -58,6 +59,7 @@ mod tiered;
 mod tombstones;
 mod transactions;
 mod unclean_elections;
+mod unknown_producers;
 
 /// Broker configs with short intervals and small limits, so that background work runs within one seed.
 const SETTINGS: [(&str, &str); 9] = [
@@ -233,14 +235,7 @@ impl Scenario {
             machines
                 .iter()
                 .filter_map(|it| it.broker.view())
-                .for_each(|view| {
-                    load.see(&view.image);
-                    if view.is_deserted {
-                        load.deserted_at
-                            .borrow_mut()
-                            .insert(view.node.0, load.now());
-                    }
-                });
+                .for_each(|view| load.see(&view.image));
             load.poll_count.update(|it| it + 1);
             for topic in load
                 .image()

@@ -4,8 +4,8 @@ use corelog_io::planted::Planted;
 use rand::RngExt;
 
 use super::{
-    Scenario, bad_sectors, lasting_faults, lost_deletion, only_replica, self_healing,
-    short_winners, stored_retries, tombstones,
+    Scenario, bad_sectors, lasting_faults, lost_deletion, lost_journals, only_replica,
+    self_healing, short_winners, stored_retries, tombstones, unknown_producers,
 };
 use crate::copies::consumer::Consumer;
 use crate::copies::disks::WHOLE_TOPICS;
@@ -94,6 +94,12 @@ impl Scenario {
         }
         if stored_retries::are_used(seed, planted) {
             self.without_moves(Self::retry_stored_batch)?;
+        }
+        if unknown_producers::are_used(seed, planted) {
+            self.start_unknown_producers(seed)?;
+        }
+        if lost_journals::are_used(seed, planted) {
+            self.without_moves(Self::lose_journal_of_only_replica)?;
         }
         if lost_deletion::is_used(seed, planted) {
             self.without_moves(Self::lose_deleted_records)?;

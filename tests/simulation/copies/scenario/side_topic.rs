@@ -58,16 +58,7 @@ pub async fn produce(
     transactional_id: Option<TransactionalId>,
     batch: BatchBuilder,
 ) -> i64 {
-    let data = TopicProduceData::default()
-        .with_name(topic_name(topic))
-        .with_partition_data(vec![
-            PartitionProduceData::default().with_records(Some(batch.build().into())),
-        ]);
-    let request = ProduceRequest::default()
-        .with_transactional_id(transactional_id)
-        .with_acks(-1)
-        .with_timeout_ms(3_000)
-        .with_topic_data(vec![data]);
+    let request = request(topic, &batch).with_transactional_id(transactional_id);
     loop {
         if let Some((mut connection, _)) = load.find_leader(topic).await
             && let Some(response) = connection.ask(9, &request).await
@@ -77,4 +68,17 @@ pub async fn produce(
             return answer.base_offset;
         }
     }
+}
+
+/// A request with `acks=all`.
+pub fn request(topic: &str, batch: &BatchBuilder) -> ProduceRequest {
+    let data = TopicProduceData::default()
+        .with_name(topic_name(topic))
+        .with_partition_data(vec![
+            PartitionProduceData::default().with_records(Some(batch.build().into())),
+        ]);
+    ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(3_000)
+        .with_topic_data(vec![data])
 }

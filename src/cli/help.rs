@@ -234,6 +234,11 @@ States:
 The exit code is 3 for stopped, unattended and fenced partitions, for a topic that cannot be mirrored, and for late writes to the source of a \
 promoted topic.";
 
+pub(super) const MIRROR_TRIM: &str = "\
+Before Kafka 2.8, a recreated topic can pass for the old one. So the mirror follows no log start of such a source, and no config that would delete \
+copied records. This command applies both, as they are now. Run it only if the topics were not recreated. It exits with 3 if it leaves a topic out, \
+because that topic's source is missing or contradicts the copy.";
+
 pub(super) const MIRROR_PROMOTE: &str = "\
 Stop the producers first. The command waits up to --timeout until the source's ends are copied, stand still for 1.5s and have no open \
 transaction. Every topic that the mirror selects must have a copy, unless --topics leaves it out. \
@@ -242,7 +247,8 @@ The exit code is 3 if a producer wrote to the source in between. After an interr
 
 pub(super) const MIRROR_BACK: &str = "\
 Stop the clients first. The command refuses if the source has changed since the promotion, and deletes nothing. Before its first write, it \
-checks the user's ACLs, the in-sync replicas, and every record against the source's limits for sizes, timestamps and keys. It can be repeated, also after \
+checks the user's ACLs, the in-sync replicas, and every record against the source's limits for sizes, timestamps and keys. It also refuses if \
+the source would keep a key whose tombstone the target has compacted away. It can be repeated, also after \
 a kill, and then returns only what is new. It exits with 3 if it must be repeated because clients were still running.
 
 Only committed records are returned, without their transactions. If that changes offsets, the groups' offsets are translated. A topic with \

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use corelog_base::config::check_topic_overrides;
-use corelog_base::model::TimestampMs;
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorConfig, MirrorState};
 use corelog_client::configs::ConfigChange;
-use corelog_client::time::now;
 
+use crate::deletions::{self, Deletions};
 use crate::durability::{self, MIN_IN_SYNC};
-use crate::identity::{self, Evidence, Trust};
+use crate::identity::{self, Evidence};
 use crate::inventory::MirrorTopic;
 use crate::state::{Problem, TopicHistory};
 use crate::wire::topics::{self, Configs, Origin, Refusals, TOPICS_PER_REQUEST_MAX};
@@ -35,9 +34,6 @@ const COPIED_FROM_BROKERS: [&str; 4] = [
     "message.timestamp.before.max.ms",
     "min.cleanable.dirty.ratio",
 ];
-
-/// The configs with which a recreated topic would delete the old topic's copy.
-const DELETING: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 /// Whether the config depends on a cluster's own brokers or remote store, so that a mirror does not
 /// keep it equal to the source's.
@@ -115,23 +111,12 @@ pub(crate) fn tombstone_retention_ms(source: &Configs) -> Option<i64> {
     source.get("delete.retention.ms")?.0.parse().ok()
 }
 
-/// The time before which the topic's retention deletes records, if it deletes any by age.
-fn expiry(configs: &Configs, now: TimestampMs) -> Option<TimestampMs> {
-    configs
-        .get("cleanup.policy")
-        .filter(|(policy, _)| policy.contains("delete"))?;
-    let retention_ms: i64 = configs.get("retention.ms")?.0.parse().ok()?;
-    (retention_ms >= 0).then(|| TimestampMs(now.0 - retention_ms))
-}
-
 /// A mirror topic, and what the caller knows about its source.
 pub(crate) struct Subject {
     pub(crate) topic: MirrorTopic,
     pub(crate) history: TopicHistory,
     /// Whether a partition differs from the source. The configs then stay as they are.
     pub(crate) has_diverged: bool,
-    /// Whether a worker is following the source without a gap.
-    pub(crate) is_watched: bool,
     /// Whether the caller needs the topic in `Synced::confirmed`.
     pub(crate) needs_check: bool,
     /// The replication factor that the user has asked for.
@@ -161,9 +146,10 @@ pub(crate) fn sync(
     source: &mut Link,
     target: &mut Link,
     subjects: &mut Subjects,
+    deletions: Deletions,
 ) -> Result<Synced, Failure> {
     let (mut synced, mut pending, mut seen) = (Synced::default(), Changes::new(), BTreeMap::new());
-    let mut expired_before = BTreeMap::new();
+    let (mut compacted, mut changing_copies) = (BTreeSet::new(), BTreeMap::new());
     let layout = target.layout()?;
     for names in Vec::from_iter(subjects.keys()).chunks(TOPICS_PER_REQUEST_MAX) {
         let (originals, unread) = topics::describe(source, names, None)?;
@@ -187,7 +173,7 @@ pub(crate) fn sync(
             ) else {
                 continue;
             };
-            expired_before.extend(expiry(copy, now()).map(|time| (name.clone(), time)));
+            compacted.extend(tombstone_retention_ms(copy).map(|_| name.clone()));
             if is_copying(copy) && !subject.has_diverged {
                 let mut changes = changes(&original, &wanted, copy);
                 let (replicas, last) = (topic.replication_factor(), subject.history.min_in_sync);
@@ -195,21 +181,31 @@ pub(crate) fn sync(
                     &original, copy, replicas, last,
                 ));
                 seen.insert(name.clone(), durability::min_in_sync(&original));
-                pending.extend((!changes.is_empty()).then_some((name, changes)));
+                if !changes.is_empty() {
+                    changing_copies.insert(name.clone(), copy.clone());
+                    pending.insert(name, changes);
+                }
             }
         }
     }
     // Configs are read by name, so only a later look at the source shows whose they were.
     let originals = source.layout()?;
-    let mut unidentified = Vec::new();
+    let (mut unidentified, mut kept) = (Vec::new(), BTreeMap::new());
     for (name, subject) in &*subjects {
         let Ok(original) = subject.topic.original(name, &originals) else {
             continue;
         };
         if subject.topic.has_id_of(original) {
             synced.confirmed.insert(name.clone());
-        } else if pending.contains_key(name) || subject.needs_check || subject.history.is_suspect {
-            unidentified.push(name);
+        } else {
+            if deletions == Deletions::Held
+                && let Some(copy) = changing_copies.get(name)
+            {
+                kept.extend(hold(name, &mut pending, copy).map(|warning| (name.clone(), warning)));
+            }
+            if pending.contains_key(name) || subject.needs_check || subject.history.is_suspect {
+                unidentified.push(name);
+            }
         }
         let missing = layout.topics.get(name).and_then(|copy| {
             durability::missing_replicas(original, copy, subject.replication_factor)
@@ -224,12 +220,13 @@ pub(crate) fn sync(
         (source, &originals),
         (target, &layout),
         &unidentified,
-        &expired_before,
+        &compacted,
     ) {
         let subject = subjects.get_mut(&name).expect("only subjects are examined");
-        let changes = pending.get(&name).map_or(&[][..], Vec::as_slice);
-        synced.note(name, subject, evidence, changes);
+        synced.note(name, &mut subject.history, evidence, deletions);
     }
+    kept.retain(|name, _| !synced.recreated.contains_key(name));
+    synced.warnings.extend(kept.into_values());
     let (confirmed, held): (Vec<_>, Vec<_>) = pending
         .into_iter()
         .partition(|(name, _)| synced.confirmed.contains(name));
@@ -248,31 +245,35 @@ pub(crate) fn sync(
     Ok(synced)
 }
 
+/// Takes the changes that would delete records out of a topic's `pending` ones, and warns of them.
+fn hold(name: &str, pending: &mut Changes, copy: &Configs) -> Option<String> {
+    let mut changes = pending.remove(name)?;
+    let held = deletions::hold(&mut changes, copy);
+    if !changes.is_empty() {
+        pending.insert(name.to_owned(), changes);
+    }
+    (!held.is_empty()).then(|| {
+        format!(
+            "topic '{name}': not copied, because the source has no topic id and may be \
+             recreated: {}; before the promotion, `corelog mirror trim` copies that",
+            held.join(", ")
+        )
+    })
+}
+
 impl Synced {
     fn note(
         &mut self,
         name: String,
-        subject: &mut Subject,
+        history: &mut TopicHistory,
         evidence: Result<Evidence, Failure>,
-        changes: &[ConfigChange],
+        deletions: Deletions,
     ) {
         let evidence = match evidence {
             Ok(evidence) => evidence,
             Err(failure) => return drop(self.unchecked.insert(name, failure)),
         };
-        let deleting = changes.iter().filter_map(|change| match change {
-            ConfigChange::Set { name, value } if DELETING.contains(&name.as_str()) => {
-                Some(format!("{name}={value}"))
-            }
-            _ => None,
-        });
-        let history = &mut subject.history;
-        let trust = match (history.is_suspect, subject.is_watched) {
-            (true, _) => Trust::Suspect,
-            (false, false) => Trust::Unwatched,
-            (false, true) => Trust::Watched,
-        };
-        match evidence.judge(trust, &Vec::from_iter(deleting)) {
+        match evidence.judge(history.is_suspect, deletions) {
             Ok(()) => {
                 history.is_suspect = false;
                 self.confirmed.insert(name);
@@ -321,22 +322,6 @@ mod tests {
             wanted.skipped,
             ["remote.storage.enable=true", "segment.bytes=100"]
         );
-    }
-
-    #[test]
-    fn records_expire_only_under_the_delete_policy_with_a_limited_retention() {
-        for (policy, retention_ms, expected) in [
-            ("delete", "300", Some(TimestampMs(700))),
-            ("compact,delete", "300", Some(TimestampMs(700))),
-            ("compact", "300", None),
-            ("delete", "-1", None),
-        ] {
-            let configs = configs(&[
-                ("cleanup.policy", policy, Origin::Topic),
-                ("retention.ms", retention_ms, Origin::Topic),
-            ]);
-            assert_eq!(expiry(&configs, TimestampMs(1_000)), expected);
-        }
     }
 
     #[test]

@@ -2,17 +2,18 @@
 //!
 //! One batch that both clusters have proves it. Without such a batch, one partition that
 //! contradicts the copy is enough to stop the whole topic. A source that has deleted every copied
-//! batch looks like a recreated topic that has deleted its own, so only a mirror that has watched
-//! the deletion may follow it.
+//! batch looks like a recreated topic that has deleted its own. It is copied on, unless compaction
+//! would then replace the copied records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::model::Offset;
 use corelog_base::record::RecordBatchHeader;
 use corelog_client::metadata::TopicPartition;
 
 use crate::copy::{Comparison, compare, is_filler, is_same_batch};
+use crate::deletions::Deletions;
 use crate::state::{Problem, ProblemKind};
 use crate::wire::partitions::{self, Mark, Offsets, Results};
 use crate::wire::{Failure, Layout, Link};
@@ -26,25 +27,15 @@ pub(crate) enum Evidence {
     Same,
     /// Says what contradicts the copy.
     Different(String),
-    /// The copy has no records, or its retention deletes them all anyway.
-    NothingToKeep,
-    /// The source has deleted every batch that could be compared.
-    Deleted,
-}
-
-/// What a mirror knows about a source topic besides its logs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
-    /// The topic was missing or different before.
-    Suspect,
-    Unwatched,
-    /// A worker has followed the topic without a gap since it was known to be the same.
-    Watched,
+    /// Nothing could be compared, and new records would delete no copied ones.
+    Unknown,
+    /// Nothing could be compared, and the copy is compacted and has records.
+    Replaceable,
 }
 
 impl Evidence {
-    /// `retention_changes`: the source's configs that delete records and differ from the copy's.
-    pub(crate) fn judge(&self, trust: Trust, retention_changes: &[String]) -> Result<(), Problem> {
+    /// `is_suspect`: the topic was missing or different before.
+    pub(crate) fn judge(&self, is_suspect: bool, deletions: Deletions) -> Result<(), Problem> {
         let remedy = "promote it with --force, or delete it to copy the topic again";
         let message = match self {
             Self::Same => return Ok(()),
@@ -53,21 +44,16 @@ impl Evidence {
                     "the source topic was recreated or truncated: {evidence}; the copy is kept: {remedy}"
                 )
             }
-            _ if trust == Trust::Suspect => format!(
+            _ if is_suspect => format!(
                 "the source topic seems to be recreated: it was missing or different, and has none \
                  of the copied batches; the copy is kept: {remedy}"
             ),
-            Self::Deleted if trust == Trust::Unwatched => format!(
-                "the source topic may be recreated: it has no topic id, and after a pause or a slow \
-                 fetch it has none of the copied batches; the copy is kept: {remedy}"
+            Self::Replaceable if deletions == Deletions::Held => format!(
+                "the source topic may be recreated: it has no topic id and none of the copied \
+                 batches, whose keys it could replace; the copy is kept: `corelog mirror trim` \
+                 follows the source's log start, or {remedy}"
             ),
-            // After a pause of the whole process, a worker may not have noticed its gap yet.
-            Self::Deleted if !retention_changes.is_empty() => format!(
-                "the source topic may be recreated: it has none of the copied batches, and now has \
-                 {}; the copy is kept: {remedy}",
-                retention_changes.join(", ")
-            ),
-            Self::Deleted | Self::NothingToKeep => return Ok(()),
+            Self::Unknown | Self::Replaceable => return Ok(()),
         };
         Err(Problem::new(ProblemKind::SourceRecreated, message))
     }
@@ -117,43 +103,31 @@ impl<'a> Side<'a> {
         Ok(rest.is_empty())
     }
 
-    /// Whether the topic has a record that its retention does not delete.
-    fn keeps_records(
-        &mut self,
-        topic: &String,
-        expired_before: Option<TimestampMs>,
-    ) -> Result<bool, Failure> {
-        let mut routes = Vec::new();
-        for route in self.layout.routes([topic]) {
-            if !self.has_only_fillers(&route.0)? {
-                routes.push(route);
+    fn has_records(&mut self, topic: &String) -> Result<bool, Failure> {
+        for (name, _) in self.layout.routes([topic]) {
+            if !self.has_only_fillers(&name)? {
+                return Ok(true);
             }
         }
-        let Some(time) = expired_before else {
-            return Ok(!routes.is_empty());
-        };
-        let newest = partitions::all(partitions::max_timestamps(self.link, &routes))?;
-        let past = TimestampMs(0)..time;
-        Ok(newest.values().any(|timestamp| !past.contains(timestamp)))
+        Ok(false)
     }
 }
 
 /// What this finds also holds for everything that was read from the source before the call.
-/// `expired_before` has the time before which retention deletes a copy's records, if it does.
+/// `compacted` has the topics whose copy is compacted.
 pub(crate) fn examine(
     (source, originals): (&mut Link, &Layout),
     (target, copies): (&mut Link, &Layout),
     names: &[&String],
-    expired_before: &BTreeMap<String, TimestampMs>,
+    compacted: &BTreeSet<String>,
 ) -> BTreeMap<String, Result<Evidence, Failure>> {
     // The copy comes first, because it must not have grown beyond the source's ends.
     let mut target = Side::read(target, copies, names);
     let mut source = Side::read(source, originals, names);
     let mut evidence_of = |name: &String| {
         let evidence = of_topic(&mut source, &mut target, name)?;
-        let expired_before = expired_before.get(name).copied();
-        if evidence == Evidence::Deleted && !target.keeps_records(name, expired_before)? {
-            return Ok(Evidence::NothingToKeep);
+        if evidence == Evidence::Unknown && compacted.contains(name) && target.has_records(name)? {
+            return Ok(Evidence::Replaceable);
         }
         Ok(evidence)
     };
@@ -191,9 +165,8 @@ fn of_topic(
     Ok(match (failure, difference) {
         (Some(failure), _) => return Err(failure),
         (None, Some(evidence)) => Evidence::Different(evidence),
-        _ if has_records => Evidence::Deleted,
-        _ if has_equal_ends => Evidence::Same,
-        _ => Evidence::NothingToKeep,
+        _ if has_equal_ends && !has_records => Evidence::Same,
+        _ => Evidence::Unknown,
     })
 }
 
@@ -215,7 +188,7 @@ fn of_partition(
     }
     let (first, last) = (copy.start.max(original.start), copy.end.plus(-1));
     if last < first {
-        return Ok(Evidence::Deleted);
+        return Ok(Evidence::Unknown);
     }
     let lasts = target
         .batch_at(name, last)?
@@ -252,7 +225,7 @@ fn of_partition(
             break;
         }
     }
-    Ok(Evidence::Deleted)
+    Ok(Evidence::Unknown)
 }
 
 #[cfg(test)]
@@ -260,21 +233,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_common_batch_only_a_watched_topic_with_the_same_retention_deletes_records() {
-        use Trust::{Suspect, Unwatched, Watched};
-        let (same, shorter) = (&[][..], &["retention.ms=5000".to_owned()][..]);
-        for (evidence, trust, changes, continues) in [
-            (Evidence::Same, Suspect, shorter, true),
-            (Evidence::Deleted, Watched, same, true),
-            (Evidence::Deleted, Watched, shorter, false),
-            (Evidence::Deleted, Unwatched, same, false),
-            (Evidence::Deleted, Suspect, same, false),
-            (Evidence::NothingToKeep, Unwatched, shorter, true),
-            (Evidence::NothingToKeep, Suspect, same, false),
-            (Evidence::Different(String::new()), Watched, same, false),
+    fn without_a_common_batch_a_topic_continues_only_if_that_replaces_no_record() {
+        use Deletions::{Agreed, Held};
+        for (evidence, is_suspect, deletions, continues) in [
+            (Evidence::Same, true, Held, true),
+            (Evidence::Unknown, false, Held, true),
+            (Evidence::Unknown, true, Agreed, false),
+            (Evidence::Replaceable, false, Held, false),
+            (Evidence::Replaceable, false, Agreed, true),
+            (Evidence::Different(String::new()), false, Agreed, false),
         ] {
-            let verdict = evidence.judge(trust, changes);
-            assert_eq!(verdict.is_ok(), continues, "{evidence:?}, {trust:?}");
+            let verdict = evidence.judge(is_suspect, deletions);
+            assert_eq!(verdict.is_ok(), continues, "{evidence:?}, {deletions:?}");
         }
     }
 }

@@ -10,6 +10,7 @@
 pub mod back;
 mod configs;
 mod copy;
+mod deletions;
 mod durability;
 mod error;
 mod groups;
@@ -21,6 +22,7 @@ pub mod run;
 mod source;
 mod state;
 pub mod status;
+pub mod trim;
 mod wire;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -72,6 +72,50 @@ class TestOneBroker:
         assert pair.target.configs(topic)["retention.ms"] == "604800000"
         assert pair.target.values(topic) == OLD_VALUES
 
+    @staticmethod
+    def await_warning(pair, topic, text):
+        until(f"the status of {topic} has '{text}'", lambda: any(text in line and topic in line for line in pair.status(topic)["warnings"]))
+
+    def expect_untrimmed(self, pair, topic, later=()):
+        """A source without a copied batch may be the same topic, so the copy can continue."""
+        until("the mirror notices", lambda: "recreated" in str(status := pair.status(topic)) or "`corelog mirror trim`" in str(status))
+        assert pair.target.configs(topic)["retention.ms"] == "604800000"
+        until("the copy has its records", lambda: pair.target.values(topic) == [*OLD_VALUES, *later])
+
+    def test_a_topic_that_is_recreated_between_two_fetches_deletes_nothing(self, pair):
+        """For the mirror, this cannot be told from a deletion and a config change in the same topic."""
+        source, target = pair.source, pair.target
+        self.fill(pair, "unnoticed")
+        with pair.mirroring("unnoticed"):
+            pair.await_copy("unnoticed", 2)
+            source.run("config alter --topic unnoticed --set retention.ms=600000 --set retention.bytes=5000000 --set segment.ms=9999999")
+            source.run("topic delete-records unnoticed:0 --before-offset 8 --yes")
+            self.await_warning(pair, "unnoticed", "retention.bytes=5000000, retention.ms=600000")
+            self.await_warning(pair, "unnoticed", "keep records that their source has deleted")
+            source.write("unnoticed", ["new"], "-p 0")
+            until("the copy continues", lambda: target.values("unnoticed") == [*OLD_VALUES, "new"])
+            expected = {"retention.ms": "604800000", "retention.bytes": "-1", "segment.ms": "9999999"}
+            assert target.configs("unnoticed").items() >= expected.items()
+
+            assert target.json("mirror trim --topics unnoticed")["partitions"] == [{"topic": "unnoticed", "partition": 0, "start_offset": 8}]
+            assert (target.values("unnoticed"), target.configs("unnoticed")["retention.ms"]) == (["old-8", "old-9", "new"], "600000")
+            until("the warnings end", lambda: "unnoticed" not in str(pair.status("unnoticed")["warnings"]))
+
+            # The agreement does not cover later deletions.
+            source.run("topic delete-records unnoticed --all --yes")
+            self.await_warning(pair, "unnoticed", "keep records that their source has deleted")
+            assert target.bounds("unnoticed") == (8, 11)
+
+    def test_a_copy_neither_compacts_nor_expires_once_its_source_changes_to_compaction(self, pair):
+        create(pair.source, "policy")
+        with pair.mirroring("policy"):
+            pair.await_copy("policy")
+            pair.source.run("config alter --topic policy --set cleanup.policy=compact")
+            self.await_warning(pair, "policy", "cleanup.policy=compact")
+            until("the policy is empty", lambda: not pair.target.configs("policy")["cleanup.policy"])
+            pair.target.run("mirror trim --topics policy")
+            assert pair.target.configs("policy")["cleanup.policy"] == "compact"
+
     def test_a_recreated_topic_changes_nothing_of_the_copy(self, pair):
         source, target = pair.source, pair.target
         topics = [f"again-{name}" for name in ("running", "empty", "longer", "expired")]
@@ -91,14 +135,15 @@ class TestOneBroker:
         source.write("again-expired", range(10), "-p 0")
         until("Kafka deletes the new records", lambda: source.bounds("again-expired") == (10, 10))
         until("Kafka deletes the other topic's", lambda: source.bounds("again-running") == (20, 20))
-        assert "recreated" in target.refusal("mirror promote --topics again-expired")
         source.write("again-expired", range(10), "-p 0")
         until("Kafka deletes the new records", lambda: source.bounds("again-expired") == (20, 20))
         # This leaves only what the mirror has seen as evidence.
         source.run("config alter --topic again-running --unset retention.ms")
         with pair.mirroring("again-.*"):
-            for topic in topics:
+            for topic in topics[:-1]:
                 self.expect_kept(pair, topic)
+            self.expect_untrimmed(pair, "again-expired")
+        assert len(target.json("mirror trim --topics again-(running|empty|longer)", code=3)["refused"]) == 3
         environment = os.environ | {"PATH": f"{os.path.dirname(os.path.abspath(target.binary))}:{os.environ['PATH']}"}
         script = source.run("migrate script").stdout
         subprocess.run(["sh", "-s", "--", "-b", target.bootstrap], input=script, text=True, env=environment, check=True)
@@ -139,8 +184,8 @@ class TestOneBroker:
         self.replace_and_empty(pair, "beyond", 20)
         pair.source.write("beyond", ["new"], "-p 0")
         with pair.mirroring("beyond|level"):
-            for topic in ("beyond", "level"):
-                self.expect_kept(pair, topic)
+            self.expect_untrimmed(pair, "beyond", ["new"])
+            self.expect_untrimmed(pair, "level")
             pair.target.run("topic delete beyond")
             until("the new topic is copied", lambda: pair.target.run("consume beyond --until-end", code=None).stdout == "new\n")
 
@@ -157,8 +202,8 @@ class TestOneBroker:
                 mirror.kill()
         self.replace_and_empty(pair, "last-killed", 10)
         warnings = str(pair.promote("last-.*")["warnings"])
-        assert "last-killed-0" in warnings and "last-stopped-0" in warnings
-        assert [pair.target.values(f"last-{name}") for name in ("killed", "stopped", "trimmed")] == [OLD_VALUES, OLD_VALUES, ["old-9"]]
+        for topic in ("last-killed", "last-stopped", "last-trimmed"):
+            assert f"{topic}-0" in warnings and pair.target.values(topic) == OLD_VALUES
 
     def test_a_topic_that_is_recreated_while_a_fetch_is_delayed_changes_nothing_of_the_copy(self, pair, gate):
         for topic in ("delayed-empty", "delayed-longer"):
@@ -172,8 +217,8 @@ class TestOneBroker:
                 self.recreate(pair, "delayed-longer", "retention.ms=600000")
                 for _ in range(2):
                     pair.source.write("delayed-longer", range(10), "-p 0")
-            for topic in ("delayed-empty", "delayed-longer"):
-                self.expect_kept(pair, topic)
+            self.expect_untrimmed(pair, "delayed-empty")
+            self.expect_kept(pair, "delayed-longer")
 
     def test_a_topic_that_is_recreated_during_a_wait_for_the_rate_limit_deletes_nothing(self, pair, gate):
         for topic in ("limited", "limited-large"):
@@ -184,7 +229,7 @@ class TestOneBroker:
             until("the record is fetched", lambda: any(row["lag"] for row in pair.status("limited-large")["partitions"]))
             self.replace_slowly(pair, gate, "limited")
             until("the wait ends", lambda: pair.target.bounds("limited-large") == (0, 11))
-            self.expect_kept(pair, "limited")
+            self.expect_untrimmed(pair, "limited")
 
     def test_a_compacted_batch_at_the_same_offsets_does_not_pass_for_a_copied_one(self, pair):
         source = pair.source
@@ -225,7 +270,8 @@ class TestOneBroker:
             until("a batch is copied", lambda: pair.target.bounds("overtaken")[1] > 10)
             source.run("topic delete-records overtaken:0 --before-offset 29 --yes")
             pair.await_rows("overtaken", "the loss is reported", lambda row: row["partition"] == 1 or row["lost_range"], 2)
-            until("the start follows", lambda: pair.target.bounds("overtaken") == (29, 30))
+            until("the copy continues", lambda: pair.target.bounds("overtaken") == (0, 30))
+            assert pair.target.values("overtaken")[:10] == OLD_VALUES
 
     def test_a_copy_whose_records_have_expired_continues_after_a_lost_range(self, pair, binary, folder, start_cluster):
         # With the default interval, the target does not delete the expired records during the test.
@@ -263,25 +309,29 @@ class TestOneBroker:
         pair.copy("compacted")
         assert {record["key"]: record["value"] for record in pair.target.records("compacted")}["changes"] == "last"
 
-    def test_the_same_topic_takes_new_configs_and_partitions_and_continues_once_the_copy_is_emptied(self, pair):
+    def test_the_same_topic_takes_a_longer_retention_and_new_partitions(self, pair):
         source, target = pair.source, pair.target
         self.fill(pair, "same")
         with pair.mirroring("same"):
             pair.await_copy("same", 2)
-            source.run("config alter --topic same --set retention.ms=7777777")
+            source.run("config alter --topic same --set retention.ms=777777777")
             source.run("topic alter same --partitions 3")
-            until("the config follows", lambda: target.configs("same")["retention.ms"] == "7777777")
+            until("the config follows", lambda: target.configs("same")["retention.ms"] == "777777777")
             pair.await_copy("same", 3)
-        source.write("same", "abc", "-p 0")
-        source.run("topic delete-records same:0 --before-offset 12 --yes")
-        source.run("config alter --topic same --set retention.ms=8888888")
-        with pair.mirroring("same"):
-            pair.await_rows("same", "the topic stops", lambda row: "may be recreated" in str(row["problem"]), 3)
-            assert (target.configs("same")["retention.ms"], target.values("same")) == ("7777777", OLD_VALUES)
-            target.run("topic delete-records same --all --yes")
-            assert pair.await_copy("same", 3)[0]["lost_range"] == [10, 12]
-            until("the start follows", lambda: target.values("same") == ["c"])
-            assert target.configs("same")["retention.ms"] == "8888888"
+
+    def test_a_compacted_copy_whose_keys_could_be_replaced_stops_until_the_operator_agrees(self, pair):
+        """This deletion can end the cleaner of Kafka 2.3, so the tests that need compaction come first."""
+        source, target = pair.source, pair.target
+        create(source, "windows", "cleanup.policy=compact,delete")
+        source.write("windows", ["key:old"], "-k :")
+        pair.copy("windows")
+        source.run("topic delete-records windows --all --yes")
+        source.write("windows", ["key:new"], "-k :")
+        with pair.mirroring("windows"):
+            pair.await_stop("windows", "source_recreated")
+            assert target.values("windows") == ["old"]
+            target.run("mirror trim --topics windows")
+            until("the copy continues", lambda: target.values("windows") == ["new"])
 
     def test_a_topic_that_is_recreated_during_a_wait_for_a_quota_deletes_nothing(self, pair, kafka, gate):
         for topic in ("throttled", "throttled-large"):
@@ -294,7 +344,7 @@ class TestOneBroker:
             self.replace_slowly(pair, gate, "throttled")
             kafka.set_quota("consumer_byte_rate=100000000", "clients", "corelog-mirror")
             pair.await_copy("throttled-large", 2)
-            self.expect_kept(pair, "throttled")
+            self.expect_untrimmed(pair, "throttled")
 
     def test_a_quota_slows_the_copy_and_the_status_says_if_it_lets_nothing_through(self, pair, kafka):
         source = pair.source

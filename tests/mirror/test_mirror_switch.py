@@ -115,8 +115,27 @@ class TestSwitch:
         target.create("home-new")
         target.write("home-table", ["gone:null"], "-k : --null-marker null")
         compact(target, "home-table", lambda keys: "gone" not in keys)
-        warnings = target.json("mirror back --topics home-.*")["warnings"]
-        assert sorted(warning.split(": ")[-1] for warning in warnings) == ["home-input", "home-new", "home-table"]
+        warnings = target.json("mirror back --topics home-.* --allow-deleted-keys")["warnings"]
+        assert sorted(warning.split(": ")[-1] for warning in warnings) == ["home-input", "home-new"]
+
+    def test_back_writes_nothing_while_a_deleted_key_would_stay_on_the_source(self, pair):
+        source, target = pair.source, pair.target
+        source.create("keys-a")
+        source.create("keys-table", *COMPACTED, "delete.retention.ms=1")
+        source.write("keys-table", ["gone:1", "stays:1", "earlier:1", "earlier:null"], "-k : --null-marker null")
+        pair.copy("keys-.*", 2)
+        pair.promote("keys-.*")
+        target.write("keys-a", "a")
+        target.write("keys-table", ["gone:null"], "-k : --null-marker null")
+        compact(target, "keys-table", lambda keys: "gone" not in keys)
+        # The present config does not show that a tombstone is missing.
+        target.run("config alter --topic keys-table --set delete.retention.ms=86400000")
+        assert "would keep 1 key that the target has deleted, the first at its offset 0" in target.refusal("mirror back --topics keys-.*")
+        assert (source.bounds("keys-a"), source.bounds("keys-table")) == ((0, 0), (0, 4))
+        target.write("keys-table", ["gone:null"], "-k : --null-marker null")
+        target.run("mirror back --topics keys-.*")
+        newest = {record["key"]: record["value"] for record in source.records("keys-table")}
+        assert (newest.get("gone"), newest["stays"], source.values("keys-a")) == (None, "1", ["a"])
 
     def test_back_restores_an_idle_commit_that_the_source_has_dropped(self, pair):
         pair.source.create("idle")

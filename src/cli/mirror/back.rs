@@ -17,6 +17,7 @@ pub(super) fn run(arguments: &BackArguments) -> Result<Outcome, CliError> {
         target: common.cluster.endpoint()?,
         topics: common.topics(),
         groups: arguments.groups.clone(),
+        allows_deleted_keys: arguments.allow_deleted_keys,
     };
     let mut shown = Instant::now();
     let returned = back(&options, |record_count| {

@@ -10,6 +10,7 @@ mod metrics;
 mod promote;
 mod run;
 mod status;
+mod trim;
 
 use std::path::PathBuf;
 
@@ -33,6 +34,9 @@ pub(super) enum MirrorCommand {
     /// attention.
     #[command(after_long_help = help::MIRROR_STATUS)]
     Status(CommonArguments),
+    /// Delete what a source without topic ids has deleted, and take its shorter retention.
+    #[command(after_long_help = help::MIRROR_TRIM)]
+    Trim(CommonArguments),
     /// Open mirror topics to producers, once everything is copied. This cannot be undone.
     #[command(after_long_help = help::MIRROR_PROMOTE)]
     Promote(PromoteArguments),
@@ -97,6 +101,9 @@ pub(super) struct PromoteArguments {
 
 #[derive(Args, Debug)]
 pub(super) struct BackArguments {
+    /// Go back even if the source keeps keys whose tombstones the target has compacted away.
+    #[arg(long)]
+    allow_deleted_keys: bool,
     /// Only the groups whose whole id matches, as for --topics [default: as in mirror run]
     #[arg(long, value_name = "REGEX")]
     groups: Option<Pattern>,
@@ -108,6 +115,7 @@ pub(super) fn run(command: MirrorCommand) -> Result<Outcome, CliError> {
     match command {
         MirrorCommand::Run(arguments) => run::run(&arguments),
         MirrorCommand::Status(arguments) => status::run(&arguments),
+        MirrorCommand::Trim(arguments) => trim::run(&arguments),
         MirrorCommand::Promote(arguments) => promote::run(&arguments),
         MirrorCommand::Back(arguments) => back::run(&arguments),
     }

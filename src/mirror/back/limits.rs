@@ -31,7 +31,7 @@ pub(super) struct Limits {
     batch_bytes: Option<Limit>,
     before_ms: Option<Limit>,
     after_ms: Option<Limit>,
-    needs_keys: bool,
+    is_compacted: bool,
     /// `message.format.version`, if it has no producer ids.
     old_format: Option<String>,
     /// The codec to which the source converts every batch.
@@ -83,7 +83,7 @@ impl Limits {
             batch_bytes: sizes.into_iter().flatten().min_by_key(|(_, bytes)| *bytes),
             before_ms: time_limit("message.timestamp.before.max.ms"),
             after_ms: time_limit("message.timestamp.after.max.ms"),
-            needs_keys: text("cleanup.policy").contains("compact"),
+            is_compacted: text("cleanup.policy").contains("compact"),
             old_format: (has_format && is_format(&["0.8", "0.9", "0.10"]))
                 .then(|| format.to_owned()),
             codec: match text("compression.type") {
@@ -92,6 +92,10 @@ impl Limits {
             },
             has_zstd: produce_version >= ZSTD_VERSION && !is_format(&["0.", "1.", "2.0"]),
         }
+    }
+
+    pub(super) fn is_compacted(&self) -> bool {
+        self.is_compacted
     }
 
     fn batch_bytes_max(&self) -> usize {
@@ -151,7 +155,7 @@ impl Limits {
                 format!("needs a newer format than {format}"),
             ));
         }
-        if self.needs_keys && record.key.is_none() {
+        if self.is_compacted && record.key.is_none() {
             return Some((
                 "cleanup.policy",
                 "has no key, which compaction needs".to_owned(),

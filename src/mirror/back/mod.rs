@@ -5,6 +5,7 @@
 //! Runs on: the calling thread.
 //! After a crash: each batch is recorded before it is sent, so a repeated command continues.
 
+mod deleted_keys;
 mod limits;
 mod partition;
 mod plan;
@@ -21,17 +22,15 @@ use corelog_base::model::{IsolationLevel, Offset};
 use corelog_client::cluster::Cluster;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::produce::{Acks, Delivery};
-use corelog_client::time::now;
 
-use crate::configs::tombstone_retention_ms;
 use crate::error::{MirrorError, listing, some_of};
 use crate::groups::{self, Destination, GroupCopy, Occasion, Records};
 use crate::inventory::{Inventory, MirrorTopics, selected};
 use crate::pattern::Pattern;
 use crate::source;
-use crate::state::{Entry, Key, Promotion, Store};
+use crate::state::{Entry, Key, Store};
 use crate::wire::partitions::{self, Mark};
-use crate::wire::{Endpoint, Failure, Link, retry, topics};
+use crate::wire::{Endpoint, Failure, Link, retry};
 use partition::Returning;
 
 /// The most partitions that each have one batch in memory.
@@ -53,6 +52,8 @@ pub struct Options {
     pub topics: Pattern,
     /// `None` selects the same groups as `mirror run` did.
     pub groups: Option<Pattern>,
+    /// Whether the source may keep keys whose tombstones the target has compacted away.
+    pub allows_deleted_keys: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -187,7 +188,14 @@ pub fn back(options: &Options, mut on_progress: impl FnMut(i64)) -> Result<Retur
             ));
         }
     }
-    let obstacles = way.obstacles(&partitions, &commits)?;
+    let mut obstacles = way.obstacles(&mut partitions, &commits)?;
+    if obstacles.is_empty() && !options.allows_deleted_keys {
+        // No tombstone is missing if every offset has a record.
+        let shorter = partitions
+            .iter()
+            .filter(|partition| partition.planned_end < partition.log.end.0);
+        obstacles = way.deleted_keys(&Vec::from_iter(shorter))?;
+    }
     if !obstacles.is_empty() {
         return Err(MirrorError::NoWayBack(obstacles));
     }
@@ -199,12 +207,14 @@ pub fn back(options: &Options, mut on_progress: impl FnMut(i64)) -> Result<Retur
     }
     way.return_groups(&partitions, &mut result)?;
     way.describe(&partitions, &mut result)?;
-    let revived = retry(limit, || way.may_lack_tombstones(&partitions))?;
-    result.warnings.extend(listing(
-        "the promotion is older than delete.retention.ms, so the source may still have keys that \
-         were deleted in these topics",
-        &revived,
-    ));
+    if !options.allows_deleted_keys {
+        let compacted_meanwhile = partitions
+            .iter()
+            .filter(|partition| partition.progress.source_to < partition.planned_end);
+        result
+            .unfinished
+            .extend(way.deleted_keys(&Vec::from_iter(compacted_meanwhile))?);
+    }
     Ok(result)
 }
 
@@ -405,24 +415,6 @@ impl WayBack {
             result.warnings.push(format!("these groups still have members on the target; repeat the command if they commit again: {}", some_of(&outcome.active)));
         }
         Ok(())
-    }
-
-    /// The topics in which compaction may have removed a tombstone before it was returned.
-    fn may_lack_tombstones(&mut self, returned: &[Returning]) -> Result<Vec<String>, Failure> {
-        let shorter = returned
-            .iter()
-            .filter(|partition| partition.progress.source_to < partition.progress.target_to);
-        let mut names: Vec<_> = shorter.map(|partition| &partition.name.topic).collect();
-        names.dedup();
-        let (mut described, _) = topics::describe(&mut self.target, &names, None)?;
-        described.retain(|name, configs| {
-            let promotion = self
-                .store
-                .get::<Promotion>(&Key::Promotion(self.mirrors[name].id));
-            let age_ms = now().0 - promotion.map_or(0, |promotion| promotion.promoted_ms);
-            tombstone_retention_ms(configs).is_some_and(|retention_ms| age_ms > retention_ms)
-        });
-        Ok(described.into_keys().collect())
     }
 
     fn describe(&mut self, returned: &[Returning], result: &mut Returned) -> Result<(), Failure> {

@@ -34,6 +34,8 @@ pub(super) struct Returning {
     pub(super) stored: Option<Entry>,
     /// Whether the batch that `progress` describes may be missing from the source.
     pub(super) is_pending: bool,
+    /// Where the source will end, by the records that `refusals` has counted.
+    pub(super) planned_end: i64,
 }
 
 impl Returning {
@@ -89,18 +91,20 @@ impl Returning {
         Ok(((!offsets.is_empty()).then(build), next))
     }
 
-    /// Describes the first record to return that each of the source's configs would refuse.
+    /// Describes the first record to return that each of the source's configs would refuse. Also
+    /// returns where the source will end.
     pub(super) fn refusals(
         &self,
         target: &mut Cluster,
-    ) -> Result<BTreeMap<&'static str, String>, Failure> {
-        let from = if self.is_pending {
-            self.progress.target_from
+    ) -> Result<(BTreeMap<&'static str, String>, i64), Failure> {
+        let (from, mut source_end) = if self.is_pending {
+            (self.progress.target_from, self.progress.source_from)
         } else {
-            self.progress.target_to
+            (self.progress.target_to, self.progress.source_to)
         };
         let mut refusals = BTreeMap::new();
         self.read(target, Offset(from)..self.log.end, |record| {
+            source_end += 1;
             if let Some((config, reason)) = self.limits.refusal(record, now()) {
                 refusals.entry(config).or_insert_with(|| {
                     format!(
@@ -111,46 +115,18 @@ impl Returning {
             }
             ControlFlow::Continue(())
         })?;
-        Ok(refusals)
+        Ok((refusals, source_end))
     }
 
-    /// Visits the committed records in `range`. Returns the offset of the record that `visit`
-    /// refused or else the range's end, and the codec of the last compressed batch that was
-    /// fetched.
+    /// Like [`read`], for the part of `range` that the target still has.
     fn read(
         &self,
         target: &mut Cluster,
         range: Range<Offset>,
-        mut visit: impl FnMut(&Record<'_>) -> ControlFlow<()>,
+        visit: impl FnMut(&Record<'_>) -> ControlFlow<()>,
     ) -> Result<(Offset, Codec), Failure> {
-        let (mut next, mut codec) = (range.start.max(self.log.start), Codec::None);
-        while next < range.end {
-            let fetched = target
-                .fetch_at_most(&self.name, next, FETCH_BYTES)?
-                .filter(|fetched| fetched.headers().next().is_some());
-            let fetched = fetched.ok_or_else(|| {
-                Failure::retriable(format!("{}: no records at offset {next}", self.name))
-            })?;
-            let codecs = fetched
-                .headers()
-                .filter_map(|header| header.attributes.codec().ok());
-            codec = codecs
-                .filter(|found| *found != Codec::None)
-                .last()
-                .unwrap_or(codec);
-            let mut refused = None;
-            next = fetched.records(|record, _| {
-                if record.offset < range.end && visit(record).is_continue() {
-                    return ControlFlow::Continue(());
-                }
-                refused = Some(record.offset);
-                ControlFlow::Break(())
-            })?;
-            if let Some(offset) = refused {
-                return Ok((offset.min(range.end), codec));
-            }
-        }
-        Ok((range.end, codec))
+        let start = range.start.max(self.log.start);
+        read(target, &self.name, start..range.end, visit)
     }
 
     /// Keeps only the anchors that a commit needs, and adds one where this command continues.
@@ -198,4 +174,42 @@ impl Returning {
         })?;
         Ok(Offset(translated))
     }
+}
+
+/// Visits the committed records in `range`. Returns the offset of the record that `visit`
+/// refused or else the range's end, and the codec of the last compressed batch that was
+/// fetched.
+pub(super) fn read(
+    cluster: &mut Cluster,
+    name: &TopicPartition,
+    range: Range<Offset>,
+    mut visit: impl FnMut(&Record<'_>) -> ControlFlow<()>,
+) -> Result<(Offset, Codec), Failure> {
+    let (mut next, mut codec) = (range.start, Codec::None);
+    while next < range.end {
+        let fetched = cluster
+            .fetch_at_most(name, next, FETCH_BYTES)?
+            .filter(|fetched| fetched.headers().next().is_some());
+        let fetched = fetched
+            .ok_or_else(|| Failure::retriable(format!("{name}: no records at offset {next}")))?;
+        let codecs = fetched
+            .headers()
+            .filter_map(|header| header.attributes.codec().ok());
+        codec = codecs
+            .filter(|found| *found != Codec::None)
+            .last()
+            .unwrap_or(codec);
+        let mut refused = None;
+        next = fetched.records(|record, _| {
+            if record.offset < range.end && visit(record).is_continue() {
+                return ControlFlow::Continue(());
+            }
+            refused = Some(record.offset);
+            ControlFlow::Break(())
+        })?;
+        if let Some(offset) = refused {
+            return Ok((offset.min(range.end), codec));
+        }
+    }
+    Ok((range.end, codec))
 }

@@ -106,6 +106,7 @@ pub(super) fn plan(
                 limits: limits.clone(),
                 commits: [].into(),
                 is_pending: source_end != progress.source_to,
+                planned_end: progress.source_to,
                 stored: store.entry(&Key::Return(topic.id, name.partition)),
                 progress,
                 name,

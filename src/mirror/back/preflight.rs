@@ -11,19 +11,25 @@ use crate::wire::topics::{self, Creation};
 use crate::wire::{Failure, retry};
 
 impl WayBack {
+    /// Also sets each partition's `planned_end`.
     pub(super) fn obstacles(
         &mut self,
-        partitions: &[Returning],
+        partitions: &mut [Returning],
         commits: &OwnCommits,
     ) -> Result<Vec<String>, Failure> {
         let mut obstacles = retry(self.limit, || self.missing_rights(partitions, commits))?;
         obstacles.extend(retry(self.limit, || self.refused_growth())?);
         // One record for each topic and config shows what to change.
         let mut refused = BTreeMap::new();
-        for partition in partitions.iter().filter(|partition| !partition.is_done()) {
-            for (config, text) in self.read(|client| partition.refusals(client))? {
+        for partition in partitions
+            .iter_mut()
+            .filter(|partition| !partition.is_done())
+        {
+            let (refusals, source_end) = self.read(|client| partition.refusals(client))?;
+            partition.planned_end = source_end;
+            for (config, text) in refusals {
                 refused
-                    .entry((&partition.name.topic, config))
+                    .entry((partition.name.topic.clone(), config))
                     .or_insert(text);
             }
         }

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Only `Copying` appends to the target or deletes from it. If the source has no topic id, it begins
-//! only after an identical batch, or after the planner has checked the whole topic.
+//! only after an identical batch, or after the planner has checked the whole topic. The log start of
+//! such a source deletes no copied record.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -60,6 +61,8 @@ pub(super) struct Cursor {
     copied: Range<Offset>,
     /// The source's leader epoch of the last batch in `copied`.
     epoch: LeaderEpoch,
+    /// The copy has no record below this offset that the source still had when it was copied.
+    fillers_end: Offset,
     source_start: Offset,
     source_end: Option<Offset>,
     /// Where to fetch instead of the copied end, because the source has nothing before it.
@@ -74,12 +77,6 @@ pub(super) struct Cursor {
     tombstones: TombstoneClock,
 }
 
-impl Drop for Cursor {
-    fn drop(&mut self) {
-        lock(&self.task.report).is_watched = false;
-    }
-}
-
 impl Cursor {
     pub(super) fn new(task: Task) -> Self {
         Self {
@@ -90,6 +87,7 @@ impl Cursor {
             delay: DELAY_MIN,
             copied: Offset::ZERO..Offset::ZERO,
             epoch: LeaderEpoch::UNKNOWN,
+            fillers_end: Offset::ZERO,
             source_start: Offset::ZERO,
             source_end: None,
             skip_to: Offset::ZERO,
@@ -108,7 +106,6 @@ impl Cursor {
     /// Takes the partition's newer task. A new leader on either side may have a shorter log.
     pub(super) fn update(&mut self, task: Task) {
         if (&task.source, &task.target) != (&self.task.source, &self.task.target) {
-            lock(&self.task.report).is_watched = false;
             (self.phase, self.delay) = (
                 Phase::Unplaced {
                     due: Instant::now(),
@@ -121,7 +118,6 @@ impl Cursor {
 
     /// Notes that the source may have changed without an error. No run may be in flight.
     pub(super) fn compare_again(&mut self) {
-        lock(&self.task.report).is_watched = false;
         // The compared batch can fill a response. If every fetch is slow, a partition that lags
         // would then be compared for ever, so it first copies something.
         let may_lag = self.is_just_placed || self.source_end > Some(self.copied.end);
@@ -168,7 +164,7 @@ impl Cursor {
         let mut report = lock(&self.task.report);
         report.set_problem(Some(problem));
         // The source may return with another log, to which its groups' commits then refer.
-        (report.is_compared, report.is_watched) = (false, false);
+        report.is_compared = false;
         report.identity_check = IdentityCheck::Unasked;
         drop(report);
         self.start_over();
@@ -199,6 +195,7 @@ impl Cursor {
             .filter(|_| report.copied_end == Some(log.end.0));
         drop(report);
         self.epoch = epoch.map_or(LeaderEpoch::UNKNOWN, LeaderEpoch);
+        self.fillers_end = log.start;
         (self.copied, self.skip_to, self.stalled_since) = (log, Offset::ZERO, None);
         match last.filter(|header| !is_filler(header)) {
             Some(header) => self.phase = Phase::Comparing(header),
@@ -327,7 +324,7 @@ impl Cursor {
         }
         // A missed tombstone does no harm if all earlier records are deleted anyway.
         if run.lacks_records
-            && self.copied.end > self.source_start
+            && self.copied.end > self.followed_start()
             && let Some(retention_ms) = self.task.topic.tombstone_retention_ms
             && TombstoneClock::is_overdue(&lock(&self.task.report), retention_ms, now)
         {
@@ -378,7 +375,7 @@ impl Cursor {
         }
         if matches!(self.phase, Phase::Copying) {
             let mut report = lock(&self.task.report);
-            (report.fetched_ms, report.is_watched) = (Some(asked.0), true);
+            report.fetched_ms = Some(asked.0);
             if !self.is_just_placed {
                 report.identity_check = IdentityCheck::Unasked;
             }
@@ -437,6 +434,9 @@ impl Cursor {
             return;
         }
         self.skip_to = log.start;
+        if self.copied.is_empty() {
+            self.fillers_end = log.start;
+        }
         self.aborts = if log.start > end { aborts } else { Vec::new() };
         let mut report = lock(&self.task.report);
         let first_start = if end == Offset::ZERO { log.start } else { end };
@@ -482,13 +482,22 @@ impl Cursor {
             .ok()?
     }
 
-    /// The log start that the target should get: the source's, but at most the acknowledged end.
+    /// The source's log start, as far as the copy follows it without the operator's agreement.
+    fn followed_start(&self) -> Offset {
+        if self.task.topic.has_id {
+            self.source_start
+        } else {
+            self.source_start.min(self.fillers_end)
+        }
+    }
+
+    /// The log start that the target should get, which is at most the acknowledged end.
     pub(super) fn wanted_start(&self) -> Option<Offset> {
-        if !matches!(self.phase, Phase::Copying) || self.source_start <= self.copied.start {
+        if !matches!(self.phase, Phase::Copying) || self.followed_start() <= self.copied.start {
             return None;
         }
         let start = self
-            .source_start
+            .followed_start()
             .min(Offset(lock(&self.task.report).copied_end?));
         (start > self.copied.start).then_some(start)
     }

@@ -27,7 +27,7 @@ use crate::state::PartitionReport;
 use crate::wire::Leader;
 pub(crate) use comparison::{Comparison, compare, is_filler, is_same_batch};
 pub(crate) use pace::Pace;
-pub(crate) use worker::{Setup, UNWATCHED_TIME_MAX, WorkerHandle};
+pub(crate) use worker::{FETCH_GAP_MAX, Setup, WorkerHandle};
 
 /// A partition to copy.
 pub(crate) struct Task {

@@ -12,11 +12,10 @@ use corelog_client::metadata::TopicPartition;
 
 use super::cursor::Cursor;
 use super::stitch::{Run, StitchError};
-use super::worker::timely_bytes;
 use super::{Comparison, Task, TopicTask, compare, is_same_batch};
 use crate::lock;
-use crate::state::{IdentityCheck, Problem, ProblemKind};
-use crate::wire::{Failure, Leader};
+use crate::state::{IdentityCheck, ProblemKind};
+use crate::wire::Leader;
 
 const RETENTION_MS: i64 = 3_600_000;
 const START: TimestampMs = TimestampMs(0);
@@ -362,23 +361,24 @@ fn without_a_topic_id_a_range_is_skipped_only_after_the_planners_check() {
 }
 
 #[test]
-fn a_source_stays_watched_when_it_overtakes_the_copy_but_not_after_a_gap_or_an_error() {
-    let endings: [fn(&mut Cursor); 3] = [
-        Cursor::compare_again,
-        |cursor| cursor.fail(Problem::at_source(&Failure::retriable("timed out"))),
-        |cursor| *cursor = caught_up(),
-    ];
-    for end in endings {
-        let mut cursor = caught_up_with(false);
-        let report = cursor.task().report.clone();
-        cursor.resolve_range(Offset(50)..Offset(60), Vec::new());
-        place(&mut cursor);
-        cursor.resolve_range(Offset(50)..Offset(60), Vec::new());
-        assert_eq!(lock(&report).identity_check, IdentityCheck::Asked);
-        assert!(lock(&report).is_watched);
-        end(&mut cursor);
-        assert!(!lock(&report).is_watched);
+fn without_a_topic_id_a_log_start_deletes_no_copied_record() {
+    for (has_id, expected) in [(true, Some(Offset(10))), (false, None)] {
+        let mut cursor = caught_up_with(has_id);
+        cursor.receive(&part(&[], 10, 10), START);
+        assert_eq!(cursor.wanted_start(), expected);
     }
+}
+
+#[test]
+fn without_a_topic_id_an_empty_copy_still_starts_where_the_source_did() {
+    let mut cursor = caught_up_with(false);
+    lock(&cursor.task().report).identity_check = IdentityCheck::Passed;
+    cursor.place(Offset(10)..Offset(10), None);
+    cursor.resolve_range(Offset(20)..Offset(25), Vec::new());
+    cursor.receive(&part(&[batch(20, 5, "a")], 20, 25), START);
+    cursor.acknowledge(Ok(()));
+    cursor.receive(&part(&[], 25, 25), START);
+    assert_eq!(cursor.wanted_start(), Some(Offset(20)));
 }
 
 #[test]
@@ -403,13 +403,4 @@ fn an_empty_copy_is_fetched_before_the_planner_must_check_it_again() {
     cursor.place(Offset(10)..Offset(10), None);
     cursor.compare_again();
     assert!(cursor.position().is_some());
-}
-
-#[test]
-fn a_slow_response_shrinks_the_next_fetch_and_a_quick_one_lets_it_grow() {
-    let next = |size_bytes, time_ms| timely_bytes(size_bytes, Duration::from_millis(time_ms));
-    assert_eq!(next(8_000_000, 4_000), Some(2_000_000));
-    assert_eq!(next(2_000_000, 250), Some(8_000_000));
-    assert_eq!(next(200_000, 60_000), Some(128 * 1024));
-    assert_eq!(next(100, 5_000), None);
 }

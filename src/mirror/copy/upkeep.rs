@@ -150,11 +150,27 @@ pub(super) fn close_gaps(source: &mut Link, cursors: &mut [Cursor]) -> Vec<Curso
 }
 
 /// Deletes what the source has deleted. A refusal stops no copy, and is returned as a warning.
-pub(super) fn follow_log_starts(target: &mut Link, cursors: &mut [Cursor]) -> Option<String> {
-    let behind: Vec<_> = cursors
+pub(super) fn follow_log_starts(
+    source: &mut Link,
+    target: &mut Link,
+    cursors: &mut [Cursor],
+) -> Option<String> {
+    let mut behind: Vec<_> = cursors
         .iter_mut()
         .filter(|cursor| cursor.wanted_start().is_some())
         .collect();
+    if behind.is_empty() {
+        return None;
+    }
+    // Before Kafka 3.1 a fetch names no topic id, so only a later look shows whose log start it had.
+    let mut names = Vec::from_iter(behind.iter().map(|cursor| &*cursor.task().name.topic));
+    names.dedup();
+    let layout = source.layout_of(&names).ok()?;
+    behind.retain(|cursor| {
+        let task = cursor.task();
+        let found = layout.topics.get(&task.name.topic);
+        found.is_some_and(|topic| topic.id == task.topic.source_id)
+    });
     // The fence does not stop DeleteRecords, and the planner may not have seen a promotion yet.
     let logs = probe(target, &behind);
     let due: Vec<_> = behind

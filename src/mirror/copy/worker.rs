@@ -7,8 +7,6 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, Thread, sleep};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-
 use corelog_client::time::now;
 
 use super::cursor::Cursor;
@@ -35,19 +33,9 @@ const THROTTLE_MAX: Duration = Duration::from_secs(30);
 const RAISE_QUOTA: &str =
     "raise consumer_byte_rate for the mirror's user or the client id corelog-mirror";
 
-/// After a longer gap between two fetches, a topic may have been deleted and filled again unnoticed.
-pub(crate) const UNWATCHED_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// A fetch by name should take about this long, so that a slow link causes no such gap. Commits are
-/// copied only while there is none.
-const FETCH_TIME: Duration = Duration::from_secs(1);
-const TIMELY_BYTES_MIN: usize = 128 * 1024;
-
-/// The bytes that a fetch can get in `FETCH_TIME`. A small response says nothing about that.
-pub(super) fn timely_bytes(size_bytes: usize, time: Duration) -> Option<usize> {
-    let scaled = size_bytes as f64 * FETCH_TIME.div_duration_f64(time);
-    (size_bytes >= TIMELY_BYTES_MIN / 2).then_some(TIMELY_BYTES_MIN.max(scaled as usize))
-}
+/// After a longer gap between two fetches by name, a partition is compared again, so that the
+/// records and commits of a recreated topic do not continue the copy. No deletion relies on this.
+pub(crate) const FETCH_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// What all workers share.
 #[derive(Clone)]
@@ -81,7 +69,6 @@ impl WorkerHandle {
             session: Session::new(broker),
             outbox: Outbox::default(),
             fetch_due: Instant::now(),
-            timely_bytes: usize::MAX,
         };
         thread::Builder::new()
             .name("mirror-copy".to_owned())
@@ -111,9 +98,8 @@ struct Worker {
     session: Session,
     outbox: Outbox,
     /// The time of the last fetch, plus the waits for a quota or the rate limit since. Comparisons
-    /// would exceed those limits, so the planner watches the source's ends during the waits.
+    /// after each wait would exceed those limits.
     fetch_due: Instant,
-    timely_bytes: usize,
 }
 
 impl Worker {
@@ -127,7 +113,11 @@ impl Worker {
             }
             if Instant::now() >= upkeep_due {
                 self.collect();
-                let warning = upkeep::follow_log_starts(&mut self.target, &mut self.cursors);
+                let warning = upkeep::follow_log_starts(
+                    &mut self.source,
+                    &mut self.target,
+                    &mut self.cursors,
+                );
                 lock(&mailbox).warning = warning.or_else(|| self.quota_warning());
                 let fillers = upkeep::close_gaps(&mut self.source, &mut self.cursors);
                 self.outbox.send(&mut self.target, &self.cursors, fillers);
@@ -195,7 +185,7 @@ impl Worker {
     }
 
     fn has_gap(&self) -> bool {
-        self.session.is_by_name() && self.fetch_due.elapsed() > UNWATCHED_TIME_MAX
+        self.session.is_by_name() && self.fetch_due.elapsed() > FETCH_GAP_MAX
     }
 
     /// Fetches once, and meanwhile collects the acknowledgements of the previous runs.
@@ -216,7 +206,7 @@ impl Worker {
             return Ok(Vec::new());
         }
         let asked = now();
-        let bytes_max = self.pace.fetch_bytes().min(self.timely_bytes);
+        let bytes_max = self.pace.fetch_bytes();
         let sent = self
             .session
             .send(&mut self.source, &self.cursors, bytes_max);
@@ -232,13 +222,6 @@ impl Worker {
             }
         };
         let (time, instant) = (now(), Instant::now());
-        let records = parts.iter().filter_map(|(_, part)| part.records.as_ref());
-        let size_bytes = records.map(Bytes::len).sum();
-        self.timely_bytes = if self.session.is_by_name() {
-            timely_bytes(size_bytes, self.fetch_due.elapsed()).unwrap_or(self.timely_bytes)
-        } else {
-            usize::MAX
-        };
         if self.has_gap() {
             // The request may have reached the source late.
             let fetched = self

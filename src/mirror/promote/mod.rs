@@ -20,6 +20,7 @@ use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
 
 use crate::configs::{Subject, Subjects};
+use crate::deletions::Deletions;
 use crate::error::{MirrorError, listing};
 use crate::groups::{self, Destination, GroupCopy, Occasion};
 use crate::inventory::{Inventory, MirrorTopics};
@@ -240,15 +241,13 @@ impl Promoter<'_> {
                 topic: topic.clone(),
                 history: report.history,
                 has_diverged: false,
-                is_watched: false,
                 needs_check: false,
                 replication_factor: None,
             };
             (name.clone(), subject)
         });
-        // This comes first, because it finds a recreated topic, whose log start must not be copied.
-        let mut synced =
-            configs::sync(source, &mut self.target, &mut Subjects::from_iter(subjects))?;
+        let mut subjects = Subjects::from_iter(subjects);
+        let mut synced = configs::sync(source, &mut self.target, &mut subjects, Deletions::Held)?;
         if let Some((name, problem)) = synced.recreated.pop_first() {
             return Err(Failure::lasting(problem.message).about(name));
         }
@@ -256,7 +255,7 @@ impl Promoter<'_> {
         let kept = survey.finish_logs(source, &mut self.target)?;
         self.result.warnings = [survey.inventory.warnings(), synced.warnings].concat();
         self.warn(
-            "these partitions may keep records that the source has deleted, because a topic \
+            "these partitions keep records that the source has deleted, because a topic \
              without an id may be recreated",
             &kept,
         );

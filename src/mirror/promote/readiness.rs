@@ -9,7 +9,7 @@ use corelog_client::metadata::TopicPartition;
 use corelog_client::time::now;
 
 use super::steps;
-use crate::copy::{Comparison, compare, is_same_batch};
+use crate::copy::{Comparison, compare};
 use crate::inventory::{Inventory, MirrorTopics, selected};
 use crate::pattern::Pattern;
 use crate::state::{Key, Problem, Store, TopicReport};
@@ -166,9 +166,9 @@ impl Survey {
             .collect()
     }
 
-    fn identified_topics(&self) -> BTreeSet<String> {
+    fn identified_topics(&self, source: &Layout) -> BTreeSet<String> {
         let identified = self.copying.iter().filter(|(name, topic)| {
-            let original = self.source.topics.get(*name);
+            let original = source.topics.get(*name);
             original.is_some_and(|original| topic.has_id_of(original))
         });
         identified.map(|(name, _)| name.clone()).collect()
@@ -176,7 +176,7 @@ impl Survey {
 
     /// Compares the last batches, and follows the log starts. No mirror may be running to do so,
     /// and a source that was truncated can have grown to the same end. Returns the partitions
-    /// that keep their log start, because nothing shows that their source is the same.
+    /// that keep their log start, because their source has no topic id.
     pub(super) fn finish_logs(
         &self,
         source: &mut Link,
@@ -187,11 +187,9 @@ impl Survey {
             &self.source.routes(self.copying.keys()),
             Mark::LogStart,
         ))?;
-        let mut confirmed = self.identified_topics();
         let shared = starts.iter().filter(|(name, start)| {
             let copy = &self.copies[*name];
-            let needs_proof = copy.start < **start && !confirmed.contains(&name.topic);
-            (needs_proof || !self.watched.contains(*name)) && copy.start.max(**start) < copy.end
+            !self.watched.contains(*name) && copy.start.max(**start) < copy.end
         });
         let lasts: Offsets = shared
             .map(|(name, _)| (name.clone(), self.copies[name].end.plus(-1)))
@@ -205,9 +203,7 @@ impl Survey {
             let Some((copy, original)) = copy.zip(originals[&name]) else {
                 continue;
             };
-            if is_same_batch(&copy, &original) {
-                confirmed.insert(name.topic);
-            } else if compare(&copy, &original) == Comparison::Different {
+            if compare(&copy, &original) == Comparison::Different {
                 let problem = Problem::truncated(format!(
                     "it has diverged, and has another batch at offset {}",
                     lasts[&name]
@@ -218,8 +214,10 @@ impl Survey {
         starts.retain(|name, start| {
             self.copies[name].start < *start && *start <= self.copies[name].end
         });
+        // The log starts were read by name, so only a later look at the ids shows whose they are.
+        let identified = self.identified_topics(&source.layout()?);
         let kept = starts
-            .extract_if(.., |name, _| !confirmed.contains(&name.topic))
+            .extract_if(.., |name, _| !identified.contains(&name.topic))
             .map(|(name, _)| name.to_string())
             .collect();
         let routes: Vec<_> = starts

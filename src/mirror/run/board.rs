@@ -8,7 +8,7 @@ use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::time::now;
 
-use crate::copy::UNWATCHED_TIME_MAX;
+use crate::copy::FETCH_GAP_MAX;
 use crate::inventory::MirrorTopic;
 use crate::lock;
 use crate::state::{
@@ -46,12 +46,6 @@ impl TopicEntry {
             .any(|partition| lock(partition).has_diverged())
     }
 
-    pub(super) fn is_watched(&self) -> bool {
-        self.partitions
-            .iter()
-            .any(|partition| lock(partition).is_watched)
-    }
-
     pub(super) fn is_truncated(&self) -> bool {
         let mut kinds = self
             .partitions
@@ -87,8 +81,8 @@ impl Board {
     pub(super) fn copied_end(&self, name: &TopicPartition) -> Option<Offset> {
         let entry = self.topics.get(&name.topic)?;
         let report = lock(entry.partitions.get(name.partition as usize)?);
-        let watched_ms = now().0 - UNWATCHED_TIME_MAX.as_millis() as i64;
-        let is_identified = entry.has_id || report.fetched_ms > Some(watched_ms);
+        let recent_ms = now().0 - FETCH_GAP_MAX.as_millis() as i64;
+        let is_identified = entry.has_id || report.fetched_ms > Some(recent_ms);
         report
             .copied_end
             .filter(|_| is_identified && report.is_compared && !report.has_diverged())

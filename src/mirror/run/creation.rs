@@ -81,8 +81,9 @@ pub(super) fn create(
                 .chain([config])
                 .collect();
             let default = defaults.get(&name).copied();
-            let replication =
-                replication.or(default.max(Some(original.replication_factor() as i16)));
+            // A topic that takes the target's default grows with the target's brokers.
+            let of_source = Some(original.replication_factor() as i16);
+            let replication = replication.or(of_source.filter(|_| default < of_source));
             new_topics.push(NewTopic {
                 name,
                 partitions: Some(original.leaders.len() as i32),

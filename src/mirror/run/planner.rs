@@ -5,20 +5,19 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use corelog_base::model::Offset;
 use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
-use corelog_client::time::now;
 
 use super::board::{Board, TopicEntry};
 use super::{Shared, creation};
 use crate::configs::{self, Subject, Subjects, Synced};
 use crate::copy::{Setup, Task, TopicTask, WorkerHandle};
+use crate::deletions::{self, Deletions};
 use crate::error::{MirrorError, listing};
 use crate::inventory::{Inventory, MirrorTopic, selected};
 use crate::lock;
 use crate::state::{IdentityCheck, Key, Problem, ProblemKind, Store, TopicHistory, TopicReport};
-use crate::wire::partitions::{self, Mark, Offsets};
+use crate::wire::partitions::{self, Mark};
 use crate::wire::{Address, Failure, Layout, Link};
 
 /// The pause between two passes. A worker that needs new leaders can shorten it to the minimum.
@@ -123,12 +122,13 @@ impl Planner {
             let unread = inventory.unread.get(name).map(Problem::at_target);
             entry.problem = original.err().or(unread);
         }
-        self.watch_unfetched_sources(&source);
         let mut warnings = Vec::new();
-        let confirmed = self.sync_configs(&source).unwrap_or_else(|failure| {
-            warnings.push(format!("cannot compare the configs: {failure}"));
-            BTreeSet::new()
-        });
+        let confirmed = self
+            .sync_configs(&source, &inventory.layout)
+            .unwrap_or_else(|failure| {
+                warnings.push(format!("cannot compare the configs: {failure}"));
+                BTreeSet::new()
+            });
         self.note_config_problems();
         let growing = self
             .board
@@ -231,7 +231,11 @@ impl Planner {
     }
 
     /// Returns the topics whose sources have just been found to be the same.
-    fn sync_configs(&mut self, source: &Layout) -> Result<BTreeSet<String>, Failure> {
+    fn sync_configs(
+        &mut self,
+        source: &Layout,
+        target: &Layout,
+    ) -> Result<BTreeSet<String>, Failure> {
         let (topics, last) = (&self.board.topics, &self.configs);
         let copying = || topics.iter().filter(|(_, entry)| entry.is_copying());
         let is_urgent = |(name, entry): (&String, &TopicEntry)| {
@@ -256,14 +260,30 @@ impl Planner {
                     ..entry.history
                 },
                 has_diverged: entry.has_diverged(),
-                is_watched: entry.is_watched(),
                 needs_check: waiting.len() > count_before
                     || new_count(name, entry, source).is_some(),
                 replication_factor: self.shared.options.replication_factor,
             };
             subjects.insert(name.clone(), subject);
         }
-        let mut synced = configs::sync(&mut self.source, &mut self.target, &mut subjects)?;
+        let mut synced = configs::sync(
+            &mut self.source,
+            &mut self.target,
+            &mut subjects,
+            Deletions::Held,
+        )?;
+        let without_id = copying()
+            .filter(|(name, entry)| !entry.has_id && !synced.recreated.contains_key(*name));
+        let without_id = Vec::from_iter(without_id.map(|(name, _)| name));
+        synced.warnings.extend(listing(
+            "these topics keep records that their source has deleted, because it has no topic ids; \
+             `corelog mirror trim` deletes them",
+            &deletions::untrimmed(
+                (&mut self.source, source),
+                (&mut self.target, target),
+                &without_id,
+            ),
+        ));
         self.configs_due =
             Instant::now() + CONFIG_PAUSE + CONFIG_PAUSE_PER_TOPIC * subjects.len() as u32;
         for (name, subject) in subjects {
@@ -370,32 +390,6 @@ impl Planner {
             self.workers.insert(broker, worker);
         }
         Ok(())
-    }
-
-    /// A topic without an id becomes suspect if a partition is shorter than its copy while the
-    /// worker sends no fetch, as during a wait for a quota or the rate limit.
-    fn watch_unfetched_sources(&mut self, source: &Layout) {
-        let fetched_ms = now().0 - PAUSE.as_millis() as i64;
-        let mut copied_ends = Offsets::new();
-        let topics = self.board.topics.iter();
-        for (name, entry) in topics.filter(|(_, entry)| entry.is_copying() && !entry.has_id) {
-            for (index, report) in (0..).zip(&entry.partitions) {
-                let report = lock(report);
-                if let Some(end) = report.copied_end
-                    && report.is_watched
-                    && report.fetched_ms < Some(fetched_ms)
-                {
-                    copied_ends.insert(TopicPartition::new(name, index), Offset(end));
-                }
-            }
-        }
-        let routes = Vec::from_iter(copied_ends.keys().map(|name| source.route(name)));
-        let ends = partitions::offsets(&mut self.source, &routes, Mark::HighWatermark);
-        for (name, end) in partitions::known(ends) {
-            let is_shorter = end < copied_ends[&name];
-            let entry = self.board.topics.entry(name.topic);
-            entry.and_modify(|entry| entry.history.is_suspect |= is_shorter);
-        }
     }
 
     /// Reads the source's ends that no fetch reveals: for the lag of stopped partitions, and for

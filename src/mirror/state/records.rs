@@ -151,9 +151,6 @@ pub(crate) struct PartitionReport {
     pub(crate) is_running: bool,
     #[serde(skip)]
     pub(crate) identity_check: IdentityCheck,
-    /// Whether a worker has followed the source without an error or a gap since it was copying.
-    #[serde(skip)]
-    pub(crate) is_watched: bool,
     /// When this process sent the last fetch that continued the copy.
     #[serde(skip)]
     pub(crate) fetched_ms: Option<i64>,

@@ -12,7 +12,6 @@ use kafka_protocol::messages::delete_records_request::{
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DescribeProducersRequest, FetchRequest, ListOffsetsRequest,
@@ -21,7 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 
 use corelog_base::model::{
-    CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs, TransactionOutcome,
+    CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionOutcome,
 };
 use corelog_base::protocol::own_tags::MIRROR_COPY;
 use corelog_base::record::RecordBatchHeader;
@@ -39,7 +38,6 @@ const LOOKUP_BYTES: i32 = 1024 * 1024;
 /// The timestamps with a special meaning in ListOffsets.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-const MAX_TIMESTAMP: i64 = -3;
 
 /// The most partitions in a fetch for single batches. A full response leaves the rest unanswered.
 const LOOKUP_PARTITIONS_MAX: usize = 256;
@@ -130,26 +128,6 @@ pub(crate) fn offsets(link: &mut Link, routes: &[Route], mark: Mark) -> Results<
     } else {
         LATEST
     };
-    list_offsets(link, routes, timestamp, mark == Mark::LastStable, |part| {
-        (part.offset >= 0).then_some(Offset(part.offset))
-    })
-}
-
-/// A partition in which no record has a timestamp gets `TimestampMs::NONE`. Needs ListOffsets 7.
-pub(crate) fn max_timestamps(link: &mut Link, routes: &[Route]) -> Results<TimestampMs> {
-    list_offsets(link, routes, MAX_TIMESTAMP, false, |part| {
-        Some(TimestampMs(part.timestamp))
-    })
-}
-
-/// A partition for which `read` returns `None` counts as missing from the response.
-fn list_offsets<T>(
-    link: &mut Link,
-    routes: &[Route],
-    timestamp: i64,
-    is_read_committed: bool,
-    read: impl Fn(&ListOffsetsPartitionResponse) -> Option<T>,
-) -> Results<T> {
     let partition = |name: &&TopicPartition| {
         ListOffsetsPartition::default()
             .with_partition_index(name.partition)
@@ -164,7 +142,7 @@ fn list_offsets<T>(
         });
         ListOffsetsRequest::default()
             .with_replica_id(BrokerId(-1))
-            .with_isolation_level(is_read_committed.into())
+            .with_isolation_level((mark == Mark::LastStable).into())
             .with_timeout_ms(timeout_ms)
             .with_topics(topics.collect())
     };
@@ -173,7 +151,9 @@ fn list_offsets<T>(
         for topic in response.topics {
             for part in &topic.partitions {
                 let name = TopicPartition::new(&topic.name, part.partition_index);
-                let result = Failure::check(part.error_code, None).map(|()| read(part));
+                // A partition without an offset counts as missing from the response.
+                let offset = (part.offset >= 0).then_some(Offset(part.offset));
+                let result = Failure::check(part.error_code, None).map(|()| offset);
                 results.extend(result.transpose().map(|result| (name, result)));
             }
         }

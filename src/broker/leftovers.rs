@@ -1,17 +1,23 @@
-//! Cleans up directories in the log directory that belong to none of this broker's partitions in the metadata image. Most are remains of
-//! deleted topics, left by a process that crashed, or replicas that a reassignment removed while the broker was down.
+//! Cleans up directories in the log directory that belong to none of this broker's partitions in the
+//! metadata image. A directory is deleted only on evidence that its topic was deleted, or that its
+//! replica was reassigned. Any other directory is kept as a stray.
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use corelog_base::model::{NodeId, TopicPartition};
+use super::{recovery, unknown_logs};
+use corelog_base::model::{NodeId, TopicId, TopicPartition};
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
 use corelog_io::reached::Reached;
-use corelog_io::{dir, fs};
+use corelog_io::{dir, fs, parallel};
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
+use corelog_storage::directory::partition_metadata::PartitionMetadata;
+use corelog_storage::leader_epochs::LeaderEpochs;
 
 /// The startup itself removes a deleted replica up to this size. A shard removes the larger ones.
 const SMALL_FILES_MAX: usize = 256;
@@ -24,7 +30,27 @@ const START_ROOM_BYTES: u64 = 4 << 30;
 /// It also frees this part of the disk, so that a restart brings a full disk below its high watermark.
 const START_ROOM_PART: u64 = 8;
 
-/// Stray partition directories, which are removed some time after startup.
+/// The evidence of deleted topics.
+pub struct Deletions {
+    /// The topics that the node's own metadata log had at this start, and that the cluster no longer
+    /// has. This needs no cluster level, and has no limit.
+    while_down: BTreeSet<TopicId>,
+    recorded: BTreeSet<TopicId>,
+}
+
+impl Deletions {
+    pub fn new(stored_topics: &[TopicId], image: &MetadataImage) -> Self {
+        let stored = stored_topics.iter().copied();
+        Self {
+            while_down: stored
+                .filter(|id| image.topic_by_id(*id).is_none())
+                .collect(),
+            recorded: image.deleted_topics().collect(),
+        }
+    }
+}
+
+/// Stray partition directories, which a shard removes or reports after startup.
 #[derive(Debug, Default)]
 pub struct Strays {
     /// The directories that this startup renamed as strays.
@@ -33,10 +59,10 @@ pub struct Strays {
     pub earlier: Vec<PathBuf>,
 }
 
-/// Removes the small remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. A directory
-/// with the name of an assigned partition is checked when that partition opens. Errors do not stop the startup: they are logged, and the
-/// next startup tries again. Does blocking I/O. The caller must sync the log directory afterwards.
-pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
+/// Removes the small remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. Errors do not
+/// stop the startup: they are logged, and the next startup tries again.
+/// Does blocking I/O. The caller must sync the log directory afterwards.
+pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId, deletions: &Deletions) -> Strays {
     let mut strays = Strays::default();
     let entries = match fs::read_dir(log_dir) {
         Ok(entries) => entries,
@@ -45,7 +71,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
             return strays;
         }
     };
-    let mut deleted = Vec::new();
+    let (mut deleted, mut named) = (Vec::new(), Vec::new());
     for entry in entries.flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
@@ -57,16 +83,20 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
         } else if let Some(name) = PartitionDirName::parse(&name)
             && fs::is_dir(&path)
         {
-            match set_aside_if_reassigned(log_dir, &name, image, node) {
-                Ok(renamed) => deleted.extend(renamed),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot rename a removed replica's directory");
-                    continue;
-                }
-            }
-            match rename_if_stray(&path, &name, image, node) {
-                Ok(renamed) => strays.found.extend(renamed),
-                Err(error) => tracing::warn!(%error, "cannot rename a stray partition directory"),
+            named.push((path, name));
+        }
+    }
+    let judge = |(path, name): (PathBuf, PartitionDirName)| {
+        Ok::<_, Infallible>((Leftover::of(&path, &name, image, node, deletions), name))
+    };
+    let Ok(judged) = parallel::for_all(named, recovery::threads_needed(1, 1), judge);
+    for (leftover, name) in judged {
+        match leftover.and_then(|leftover| leftover.rename(log_dir, &name)) {
+            Ok(Some((Removal::Deleted, renamed))) => deleted.push(renamed),
+            Ok(Some((Removal::Stray, renamed))) => strays.found.push(renamed),
+            Ok(None) => {}
+            Err(error) => {
+                tracing::warn!(%error, "cannot rename a directory that belongs to no replica")
             }
         }
     }
@@ -132,68 +162,110 @@ fn make_room(directory: &Path, room_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Renames the directory for its deletion if a reassignment has removed its replica, and returns the new path.
-fn set_aside_if_reassigned(
-    log_dir: &Path,
-    name: &PartitionDirName,
-    image: &MetadataImage,
-    node: NodeId,
-) -> Result<Option<PathBuf>, FileError> {
-    let is_removed =
-        |state: &Partition| state.has_removed_replicas() && !state.replicas.contains(&node);
-    let topic = image.topic(name.topic.as_str());
-    let Some(topic) = topic.filter(|topic| topic.partition(name.partition).is_some_and(is_removed))
-    else {
-        return Ok(None);
-    };
-    let id = TopicPartition {
-        topic: topic.id,
-        partition: name.partition,
-    };
-    let directory = PartitionDirectory::new(log_dir, &name.topic, id);
-    if Identity::of(directory.path(), id.partition)? == Identity::Contradictory {
-        return Ok(None);
-    }
-    Reached::ReplicaRemovedAtStart.count();
-    tracing::info!(topic = %name.topic, partition = %name.partition, "deleting a replica that a reassignment has removed from this broker");
-    directory.set_aside_reassigned()
+/// What a directory with a partition's name is.
+enum Leftover {
+    /// It belongs to a replica, or to no partition, or is left for the operator.
+    None,
+    Reassigned(TopicPartition),
+    DeletedWhileDown(TopicPartition),
+    /// The metadata neither has the replica nor shows its deletion.
+    Unknown(TopicPartition),
+    /// A shard judges it later.
+    Stray,
 }
 
-/// Renames the directory if it is a stray (a partition that the metadata does not assign to this broker), and returns the new path.
-fn rename_if_stray(
-    path: &Path,
-    name: &PartitionDirName,
-    image: &MetadataImage,
-    node: NodeId,
-) -> Result<Option<PathBuf>, FileError> {
-    let has_partition = |topic: &str| {
-        let topic = image.topic(topic);
-        topic
-            .and_then(|it| it.partition(name.partition))
-            .is_some_and(|it| it.replicas.contains(&node))
-    };
-    if has_partition(name.topic.as_str()) {
-        return Ok(None);
+impl Leftover {
+    fn of(
+        path: &Path,
+        name: &PartitionDirName,
+        image: &MetadataImage,
+        node: NodeId,
+        deletions: &Deletions,
+    ) -> Result<Self, FileError> {
+        let named = image.topic(name.topic.as_str());
+        let state = named.and_then(|topic| topic.partition(name.partition));
+        let is_assigned = state.is_some_and(|state| state.replicas.contains(&node));
+        let identity = match Identity::of(path, name.partition) {
+            // The partition reports the error when it opens.
+            Err(_) if is_assigned => return Ok(Self::None),
+            identity => identity?,
+        };
+        let topic = match identity {
+            Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => topic,
+            _ if is_assigned => return Ok(Self::None),
+            Identity::Absent | Identity::Foreign => return Ok(Self::None),
+            Identity::Contradictory => return Ok(Self::of_other_partition(path)),
+            Identity::Empty | Identity::WithoutId(None) => match named {
+                Some(topic) if state.is_some_and(Partition::has_removed_replicas) => topic.id,
+                _ if identity == Identity::Empty => return Ok(Self::None),
+                _ => return Ok(Self::Stray),
+            },
+        };
+        let id = TopicPartition {
+            topic,
+            partition: name.partition,
+        };
+        Ok(match image.topic_by_id(topic) {
+            None if deletions.while_down.contains(&topic) => Self::DeletedWhileDown(id),
+            None if deletions.recorded.contains(&topic) => Self::Stray,
+            None => Self::Unknown(id),
+            Some(_) if is_assigned => Self::None,
+            Some(topic) if topic.name != name.topic => Self::of_other_partition(path),
+            Some(_) => match state {
+                Some(state) if was_reassigned(path, state)? => Self::Reassigned(id),
+                _ => Self::Unknown(id),
+            },
+        })
     }
-    let is_stray = match Identity::of(path, name.partition)? {
-        // If the stored topic id belongs to a topic of another name, an operator probably copied the directory, so it is not a stray.
-        Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => image
-            .topic_by_id(topic)
-            .is_none_or(|topic| topic.name == name.topic),
-        Identity::WithoutId(None) => true,
-        // The files contradict each other about which partition this is. A crash cannot cause that, so leave them for the operator.
-        Identity::Contradictory => false,
-        // Leave the directory alone, because nothing shows that it belongs to a partition.
-        Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
-    };
-    if !is_stray {
+
+    /// No crash causes this, so an operator has probably copied the directory.
+    fn of_other_partition(path: &Path) -> Self {
         tracing::warn!(path = %path.display(), "a directory holds the files of a different partition; leaving it unchanged");
-        return Ok(None);
+        Self::None
     }
-    let to = RemovedDirName::stray(&name.topic, name.partition).to_string();
-    let to = path.with_file_name(to);
-    fs::rename(path, &to).map_err(FileError::of("rename", path))?;
-    Ok(Some(to))
+
+    /// Returns the new path, if the directory was renamed.
+    fn rename(
+        self,
+        log_dir: &Path,
+        name: &PartitionDirName,
+    ) -> Result<Option<(Removal, PathBuf)>, FileError> {
+        let directory = |id| PartitionDirectory::new(log_dir, &name.topic, id);
+        let deleted = |path| (Removal::Deleted, path);
+        Ok(match self {
+            Self::None => None,
+            Self::Reassigned(id) => {
+                Reached::ReplicaRemovedAtStart.count();
+                tracing::info!(topic = %name.topic, partition = %name.partition, "deleting a replica that a reassignment has removed from this broker");
+                directory(id).set_aside_reassigned()?.map(deleted)
+            }
+            Self::DeletedWhileDown(id) => directory(id).set_aside()?.map(deleted),
+            Self::Unknown(id) => {
+                let renamed = unknown_logs::set_aside(log_dir, &name.topic, id)?;
+                Some((Removal::Stray, renamed))
+            }
+            Self::Stray => {
+                let from = log_dir.join(name.to_string());
+                let to = RemovedDirName::stray(&name.topic, name.partition);
+                let to = log_dir.join(to.to_string());
+                fs::rename(&from, &to).map_err(FileError::of("rename", &from))?;
+                Some((Removal::Stray, to))
+            }
+        })
+    }
+}
+
+/// Whether a removal in `state` can be that of the replica in `path`. It cannot if the replica was
+/// added or written later, which an older copy of the metadata does not show.
+fn was_reassigned(path: &Path, state: &Partition) -> Result<bool, FileError> {
+    let Some(removed_in) = state.last_removal_epoch() else {
+        return Ok(false);
+    };
+    let is_added_later = PartitionMetadata::read(path)?
+        .is_ok_and(|stored| stored.assignment.0 >= state.partition_epoch);
+    let epochs = LeaderEpochs::read(path)?.and_then(Result::ok);
+    let latest = epochs.and_then(|epochs| epochs.latest());
+    Ok(!is_added_later && latest.is_none_or(|latest| latest.epoch <= removed_in))
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ mod smt;
 pub mod start_checks;
 pub mod thread_budget;
 mod tls_stores;
+mod unknown_logs;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use super::node::NodeParts;
 use super::recovery::{self, Progress, RecoveredAll};
-use super::{StartError, journal_start, leftovers};
+use super::{StartError, journal_start, leftovers, unknown_logs};
 use corelog_base::config::BrokerConfig;
-use corelog_base::model::TopicPartition;
+use corelog_base::model::{TopicId, TopicPartition};
 use corelog_io::clock::Clock;
 use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
@@ -29,7 +29,7 @@ pub struct OpenedLogs {
     /// Replicas that may have lost records, and so must not be elected leader on the basis of their state before this startup. A replica may
     /// be listed twice.
     pub doubtful: Vec<(TopicPartition, Loss)>,
-    /// Stray partition directories, which belong to no replica of this broker. They are removed some time after startup.
+    /// Stray partition directories, which belong to no replica of this broker. A shard removes or reports them.
     pub strays: Vec<PathBuf>,
 }
 
@@ -38,6 +38,8 @@ pub struct LogStart<'a> {
     /// The broker's config with the dynamic configs applied, unlike `parts.config`.
     pub config: &'a BrokerConfig,
     pub image: &'a MetadataImage,
+    /// The topics in the node's own metadata log before it joined its cluster.
+    pub stored_topics: &'a [TopicId],
     /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     pub has_table: bool,
     pub clock: &'a Clock,
@@ -55,6 +57,7 @@ impl LogStart<'_> {
             ..
         } = *self;
         let shard_count = u16::try_from(parts.shard_cores.len()).expect("cores are bounded");
+        unknown_logs::bring_back(&config.log_dirs(), image, config.node_id);
         let started = (self.has_table && log_dirs::keeps_table(config)?)
             .then(|| log_dirs::start(config, image, clock.monotonic()))
             .transpose()?;
@@ -96,7 +99,7 @@ impl LogStart<'_> {
             parts.memory,
             threads,
             config,
-            clock.now(),
+            parts.cluster.clock().judging(clock),
         );
         let mut recovered = recovery::recover_all(
             &log_dirs,
@@ -109,6 +112,11 @@ impl LogStart<'_> {
         )?;
         log_stray_directories(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
+        let all_strays = [&strays.found[..], &strays.earlier].concat();
+        let unreplayed = log_dirs.in_use().flat_map(|(_, log_dir)| {
+            unknown_logs::replay_journal(log_dir, &all_strays, image, config.node_id)
+        });
+        let unreplayed: Vec<_> = unreplayed.collect();
         sync_opened(&log_dirs, &mut recovered)?;
         let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
         log_dirs.mark_uncreated(
@@ -120,7 +128,7 @@ impl LogStart<'_> {
             shard_count,
             log_dirs.uncreated(),
         )?;
-        let journals = restart_journals(&log_dirs, &recovered, config, shard_count)?;
+        let journals = restart_journals(&log_dirs, &recovered, &unreplayed, config, shard_count)?;
         recovered.close_offline(&log_dirs);
         if log_dirs.in_use().next().is_none() {
             return Err(LogDirsError::all_offline(log_dirs.all()).into());
@@ -157,13 +165,14 @@ impl LogStart<'_> {
                     .collect()
             },
         );
+        let deletions = leftovers::Deletions::new(self.stored_topics, self.image);
         let mut all = leftovers::Strays::default();
         for path in paths {
-            let strays = leftovers::clear(path, self.image, self.config.node_id);
+            let strays = leftovers::clear(path, self.image, self.config.node_id, &deletions);
             all.found.extend(strays.found);
             all.earlier.extend(strays.earlier);
         }
-        // Warn about the stray partition directories now, before anything can fail this startup, because the next startup deletes them.
+        // Name the renamed directories now, before anything can fail this startup.
         log_stray_directories(&all.found);
         all
     }
@@ -212,6 +221,7 @@ fn sync_opened(log_dirs: &LogDirs, recovered: &mut RecoveredAll) -> Result<(), S
 fn restart_journals(
     log_dirs: &LogDirs,
     recovered: &RecoveredAll,
+    unreplayed: &[TopicPartition],
     config: &BrokerConfig,
     shard_count: u16,
 ) -> Result<Vec<PreparedJournal>, StartError> {
@@ -225,7 +235,8 @@ fn restart_journals(
         let unopened = unopened.filter(|id| {
             log_dirs.index_of(*id) == Some(index) && !recovered.postponed.contains(id)
         });
-        let restarted = journal_start::restart(log_dir, &unopened.collect(), config, counts);
+        let held = unopened.chain(unreplayed.iter().copied()).collect();
+        let restarted = journal_start::restart(log_dir, &held, config, counts);
         Ok(offline_if_failed(log_dirs, log_dir, restarted)?.unwrap_or_default())
     };
     log_dirs.iter().map(restart).collect()

@@ -11,7 +11,7 @@ use corelog_api::fetch_session_cache::SessionSlots;
 use corelog_base::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
-use corelog_base::model::{BrokerEpoch, ShardId};
+use corelog_base::model::{BrokerEpoch, ShardId, TopicId};
 use corelog_controller::{
     ClusterWatch, Controller, ControllerCommand, ControllerError, DataDirectoryError, MetadataLog,
     ScramChange, write_meta_properties,
@@ -79,6 +79,8 @@ pub struct JoiningNode {
     directory: DirectoryId,
     /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     has_table: bool,
+    /// The topics in the node's own metadata log before it joined.
+    stored_topics: Vec<TopicId>,
     /// The controller and the shards must share one monotonic clock, because they exchange times on it: the expiry of the broker's lease (the
     /// period in which the broker cannot be fenced).
     clock: Clock,
@@ -134,6 +136,8 @@ impl JoiningNode {
             marked.map_err(|error| ControllerError::from(DataDirectoryError::from(error)))?;
         }
         let has_table = log.has_several_directories();
+        let topics = image.iter().flat_map(MetadataImage::topics);
+        let stored_topics = topics.map(|topic| topic.id).collect();
         let (state, boot_id) = (log.saved().state, page_cache::id(&parts.config.log_dir));
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
@@ -210,6 +214,7 @@ impl JoiningNode {
             joined,
             directory: state.directory,
             has_table,
+            stored_topics,
             clock,
             parts,
             bound,
@@ -278,6 +283,7 @@ impl JoiningNode {
                         self.clock,
                         SharedBudgets::with_store(self.store),
                         self.has_table,
+                        &self.stored_topics,
                     ),
                     progress,
                 )
@@ -335,7 +341,7 @@ impl Node {
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
         connection_rules: &ConnectionRules,
-        (clock, budgets, has_table): (Clock, SharedBudgets, bool),
+        (clock, budgets, has_table, stored_topics): (Clock, SharedBudgets, bool, &[TopicId]),
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();
@@ -347,6 +353,7 @@ impl Node {
             parts,
             config: &config,
             image: &image,
+            stored_topics,
             has_table,
             clock: &clock,
             progress,

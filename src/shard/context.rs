@@ -442,10 +442,6 @@ impl ShardContext {
         self.cluster().clock().stamping(self.clock())
     }
 
-    pub(super) fn append_time(&self) -> TimestampMs {
-        self.stamping_time()
-    }
-
     pub(super) fn publish_clock_metrics(&self) {
         let watch = self.cluster().clock();
         let step_count = watch.step_count();

@@ -113,8 +113,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::int("default.replication.factor", "")
         .unset()
         .check(Check::Between(1, MEMBERS_MAX as i64))
-        .doc("Replication factor of topics that are created without one. If unset, it is 3, or the \
-             number of brokers if that is lower. Kafka's default is 1."),
+        .doc("Replication factor of topics that are created without one. If unset, it is 3, which \
+             a topic grows to if too few brokers were available. Kafka's default is 1."),
     Setting::boolean("delete.topic.enable", "true").high().doc("Whether clients may delete topics."),
     Setting::int("fetch.max.bytes", "57671680")
         .at_least(1024)

@@ -24,7 +24,7 @@ pub enum DataDirectoryError {
     },
     #[error(
         "{path} is missing, but {evidence} shows that the data directory was in use. Put it back, \
-         or move the data away. With an older backup, a single node deletes the topics created since",
+         or move the data away. With an older backup, the topics created since are unknown",
         path = .path.display(), evidence = .evidence.display()
     )]
     MetadataMissing { path: PathBuf, evidence: PathBuf },

@@ -2,7 +2,7 @@
 //! crash at that step.
 //!
 //! ```text
-//! TopicDeleted is stored                                renames the directories to -stray: no topic has their id
+//! TopicDeleted is stored                                renames the directories to -stray, and removes them
 //!   -> requests are no longer served, the files are closed
 //!     -> the directories are renamed to -delete         removes those directories
 //!       -> the log directory is synced: the names are durably free, and the client gets its response

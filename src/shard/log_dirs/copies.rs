@@ -175,6 +175,10 @@ impl Surplus {
     /// Renames the copy, either for deletion (if superseded) or as a stray directory, and returns the new path. Call this only once the replica
     /// is open. Does blocking I/O.
     pub fn remove(&self) -> Result<Option<PathBuf>, FileError> {
+        // The start has already renamed a directory of another topic.
+        if !fs::is_dir(self.directory.path()) {
+            return Ok(None);
+        }
         let renamed = match self.fate {
             Fate::Superseded => self.directory.set_aside_reassigned()?,
             Fate::Replaced | Fate::Kept => Some(self.directory.displace()?),

@@ -310,7 +310,10 @@ impl Intake {
             partition.parked().put_back(batch, token);
             return false;
         }
-        let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+        let (now, wall) = (
+            self.context.clock().monotonic(),
+            self.context.stamping_time(),
+        );
         let end_before = partition.replica().log().end().offset;
         if let Some(offset) = token.expected_end().filter(|&offset| offset != end_before) {
             let (start, end) = (partition.replica().log().start(), end_before);
@@ -526,7 +529,7 @@ impl WaitingAppends for ParkedAppends {
         let parked = self.partition.parked();
         Some(WaitingAppend {
             extent: parked.first_extent()?,
-            append_time: self.intake.context.append_time(),
+            append_time: self.intake.context.stamping_time(),
             needs_memory: parked.first_needs_memory(),
         })
     }

@@ -82,6 +82,21 @@ impl RemovedDirName {
         Self::new(Removal::Stray, topic, partition, random::uuid())
     }
 
+    /// The name for a stray directory that the metadata does not know. It has the topic id, which
+    /// marks the directory as the replica's only one.
+    pub fn unknown(topic: &TopicName, id: TopicPartition) -> Self {
+        Self::new(Removal::Stray, topic, id.partition, id.topic.0)
+    }
+
+    /// The partition that this name stands for if [`Self::unknown`] has made it. The directory's
+    /// files must confirm that.
+    pub fn as_unknown(&self) -> Option<TopicPartition> {
+        (self.removal == Removal::Stray).then_some(TopicPartition {
+            topic: TopicId(self.unique),
+            partition: self.partition,
+        })
+    }
+
     fn new(
         removal: Removal,
         topic: &TopicName,

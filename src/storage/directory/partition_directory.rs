@@ -79,6 +79,14 @@ impl Identity {
         }
         Ok(identity)
     }
+
+    /// The topic id that the files name, if any.
+    pub fn topic(self) -> Option<TopicId> {
+        match self {
+            Self::Topic(topic) | Self::WithoutId(Some(topic)) => Some(topic),
+            _ => None,
+        }
+    }
 }
 
 fn is_of_a_partition(file_name: &str) -> bool {

@@ -33,7 +33,10 @@ impl Intake {
             {
                 return Err(run);
             }
-            let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+            let (now, wall) = (
+                self.context.clock().monotonic(),
+                self.context.stamping_time(),
+            );
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
             if (run.headers.iter()).any(|header| header.attributes.is_transactional()) {
                 self.transaction_sync

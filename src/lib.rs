@@ -1,7 +1,7 @@
 //! Corelog: a message broker that speaks the Kafka protocol, with one shard per CPU core.
 //!
-//! The Rust API is [`client`], a blocking Kafka client. Its page has an example. The other paths of release 0.2.0, such as
-//! `corelog::storage`, are the broker's internals. They keep compiling, but are hidden from this documentation.
+//! The Rust API is [`client`], a blocking Kafka client. Its page has an example. The hidden paths, such as
+//! `corelog::storage`, are the broker's internals, and can change in any release.
 //!
 //! # For contributors
 //!

@@ -179,13 +179,9 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     };
     let lines = lines.map_err(CliError::Thread)?;
     let acks: Acks = arguments.acks.into();
-    let producer = match acks {
-        Acks::None => None,
-        Acks::Leader | Acks::All => cluster.producer_id()?,
-    };
     let delivery = Delivery {
         acks,
-        is_idempotent: producer.is_some(),
+        is_idempotent: acks != Acks::None,
         timeout: arguments
             .delivery_timeout
             .unwrap_or(arguments.cluster.timeout_or(DELIVERY_TIMEOUT_DEFAULT)),
@@ -199,7 +195,6 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         arguments.partition,
         arguments.compression.into(),
         arguments.header.clone(),
-        producer,
     );
     let led = topic.partitions.iter().filter(|it| it.leader.is_some());
     batches.prefer(led.map(|it| it.index).collect());

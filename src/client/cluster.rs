@@ -15,6 +15,7 @@ use super::metadata::{
     Broker, ClusterMetadata, TopicMetadata, TopicPartition, host_and_port, text, topic_name,
 };
 use super::security::Security;
+use super::sequences::Sequences;
 use super::wait::{POLL_INTERVAL, Wait};
 
 /// The backoff between retries.
@@ -43,6 +44,7 @@ pub struct Cluster {
     controller: Option<String>,
     isolation: IsolationLevel,
     wait: Wait,
+    pub(super) sequences: Sequences,
 }
 
 impl Cluster {
@@ -81,6 +83,7 @@ impl Cluster {
             coordinators: BTreeMap::new(),
             controller: None,
             isolation: IsolationLevel::ReadUncommitted,
+            sequences: Sequences::default(),
         })
     }
 

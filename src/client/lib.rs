@@ -46,6 +46,7 @@ pub mod reassignments;
 mod released_names;
 pub mod response_shapes;
 pub mod security;
+mod sequences;
 #[doc(hidden)]
 pub mod share;
 #[doc(hidden)]

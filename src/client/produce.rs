@@ -1,6 +1,6 @@
 //! Sends record batches to partition leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     ApiKey, InitProducerIdRequest, ProduceRequest, ProducerId as WireProducerId,
 };
 
-use corelog_base::model::{Offset, ProducerEpoch, ProducerId};
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence};
 use corelog_base::protocol::own_tags::EXPECTED_LOG_END;
 
 use super::cluster::Cluster;
@@ -17,6 +17,9 @@ use super::connection::Connection;
 use super::error::{ClientError, ErrorCode};
 use super::metadata::{TopicPartition, by_topic, topic_name};
 use super::outage::Outage;
+use super::sequences::{Sequences, has_producer};
+
+const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
 
 /// The transaction timeout that Kafka's clients send in InitProducerId for a producer without transactions.
 const NO_TRANSACTIONS_MS: i32 = i32::MAX;
@@ -46,7 +49,9 @@ impl Acks {
 #[derive(Clone, Copy, Debug)]
 pub struct Delivery {
     pub acks: Acks,
-    /// Whether each batch carries a producer id and a sequence number, so that brokers discard duplicates.
+    /// Whether a batch is stored at most once, however often it is retried. The client gives each
+    /// batch a producer id and a sequence number, unless the batch has its own. With `Acks::None`
+    /// it adds neither, and does not resend such a batch if the batch may be written.
     pub is_idempotent: bool,
     /// How long a failed batch is retried, like `delivery.timeout.ms`.
     pub timeout: Duration,
@@ -54,7 +59,11 @@ pub struct Delivery {
 
 impl Delivery {
     /// Returns `Ok(error)` if the delivery settings allow resending the batch after this error, and `Err(error)` otherwise.
-    fn retriable(&self, error: ClientError) -> Result<ClientError, ClientError> {
+    fn retriable(
+        &self,
+        error: ClientError,
+        has_producer: bool,
+    ) -> Result<ClientError, ClientError> {
         let is_open = match error.code() {
             // Do not retry, because a resent batch would still be out of order.
             Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => return Err(error),
@@ -64,11 +73,16 @@ impl Delivery {
                 ClientError::Connect { .. } | ClientError::NoBroker { .. }
             ),
         };
-        // With acks=0 the client never learns what was written, so it resends an interrupted batch at the risk of duplicates.
-        let may_repeat = self.is_idempotent || self.acks == Acks::None;
-        match !is_open || may_repeat {
-            true => Ok(error),
-            false => Err(error),
+        let may_repeat = if self.is_idempotent {
+            has_producer
+        } else {
+            // The client never learns what was written, so it accepts the risk of duplicates.
+            self.acks == Acks::None
+        };
+        if !is_open || may_repeat {
+            Ok(error)
+        } else {
+            Err(error)
         }
     }
 }
@@ -102,7 +116,7 @@ impl Cluster {
 
     /// Sends one batch to each partition, and calls `on_ack` with the base offset of each acknowledged batch. Retries transient errors and
     /// outages until the delivery timeout. A batch that may already be written is resent only with idempotence or acks=0. Calls `report` at most
-    /// once per outage.
+    /// once per outage. After an error, a batch without an acknowledgement may or may not be written.
     pub fn produce(
         &mut self,
         delivery: &Delivery,
@@ -150,7 +164,30 @@ impl Cluster {
         mut report: impl FnMut(&ClientError),
     ) -> Result<(), ClientError> {
         let mut outage = Outage::new(delivery.timeout);
+        // Only a success puts the sequences back.
+        let mut sequences = std::mem::take(&mut self.sequences);
+        // Without responses, one lost batch would put all later ones out of order unnoticed.
+        let is_numbering = delivery.is_idempotent && delivery.acks != Acks::None;
+        let mut unnumbered: BTreeSet<_> = batches
+            .iter()
+            .filter(|(_, batch)| is_numbering && !has_producer(batch))
+            .map(|(at, _)| at.clone())
+            .collect();
         while !batches.is_empty() {
+            if unnumbered.iter().any(|at| sequences.needs_producer(at)) {
+                match self.producer_id() {
+                    Ok(producer) => sequences.set_producer(producer),
+                    Err(error) => {
+                        outage.prepare_retry(self, error, &mut report)?;
+                        continue;
+                    }
+                }
+            }
+            let continuing = number(
+                &mut sequences,
+                std::mem::take(&mut unnumbered),
+                &mut batches,
+            );
             let (answers, failed) = self.produce_once(delivery.acks, &batches);
             let mut errors: Vec<ClientError> = failed.into_iter().collect();
             for (at, answer) in answers {
@@ -159,18 +196,29 @@ impl Cluster {
                         batches.remove(&at);
                         on_ack(&at, base_offset);
                     }
+                    // The partition has forgotten the producer. No earlier attempt can have written
+                    // the batch, so it may get a new producer id.
+                    Err(error)
+                        if error.code() == Some(UNKNOWN_PRODUCER_ID)
+                            && continuing.contains(&at) =>
+                    {
+                        sequences.restart(&at);
+                        unnumbered.insert(at);
+                    }
                     Err(error) => errors.push(error),
                 }
             }
             // Handle the errors last, so that every acknowledged batch is reported even if another batch fails permanently.
             let mut delayed = None;
             for error in errors {
-                delayed = Some(delivery.retriable(error)?);
+                let have_producers = batches.values().all(|batch| has_producer(batch));
+                delayed = Some(delivery.retriable(error, have_producers)?);
             }
             if let Some(error) = delayed {
                 outage.prepare_retry(self, error, &mut report)?;
             }
         }
+        self.sequences = sequences;
         Ok(())
     }
 
@@ -203,6 +251,21 @@ impl Cluster {
         }
         (answers, None)
     }
+}
+
+/// Numbers the batches of `partitions`. Returns the partitions whose batch is not their first.
+fn number(
+    sequences: &mut Sequences,
+    mut partitions: BTreeSet<TopicPartition>,
+    batches: &mut BTreeMap<TopicPartition, Bytes>,
+) -> BTreeSet<TopicPartition> {
+    partitions.retain(|at| {
+        let sequence = batches
+            .get_mut(at)
+            .and_then(|batch| sequences.number(at, batch));
+        sequence.is_some_and(|sequence| sequence != Sequence::FIRST)
+    });
+    partitions
 }
 
 fn request(
@@ -297,7 +360,7 @@ mod tests {
                 is_idempotent,
                 timeout,
             };
-            delivery.retriable(error).is_ok()
+            delivery.retriable(error, is_idempotent).is_ok()
         };
         for (acks, is_idempotent, repeats) in [
             (Acks::All, true, true),
@@ -312,6 +375,18 @@ mod tests {
             assert!(may_repeat(acks, is_idempotent, no_leader), "nobody took it");
             let out_of_order = refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
             assert!(!may_repeat(acks, is_idempotent, out_of_order));
+        }
+    }
+
+    #[test]
+    fn an_idempotent_delivery_resends_no_batch_that_lacks_a_producer_id() {
+        for acks in [Acks::None, Acks::Leader, Acks::All] {
+            let delivery = Delivery {
+                acks,
+                is_idempotent: true,
+                timeout: Duration::ZERO,
+            };
+            assert!(delivery.retriable(closed(), false).is_err());
         }
     }
 }

@@ -41,7 +41,7 @@ pub fn produce_and_fetch(bootstrap: &str) -> Result<Vec<String>, Box<dyn Error>>
         .record(now, None, Some(b"world"));
     let delivery = Delivery {
         acks: Acks::All,
-        is_idempotent: false,
+        is_idempotent: true,
         timeout,
     };
     cluster.produce(

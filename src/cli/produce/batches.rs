@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::input::InputRecord;
 use crate::cli::time::now;
-use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, counted};
+use corelog_base::model::counted;
 use corelog_base::record::Codec;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_client::metadata::TopicPartition;
@@ -23,10 +23,6 @@ pub(super) struct Batches {
     chosen: Option<i32>,
     codec: Codec,
     headers: Vec<(String, String)>,
-    /// The idempotent producer's id and epoch, by which brokers recognize a resent batch.
-    producer: Option<(ProducerId, ProducerEpoch)>,
-    /// The sequence number of the next record in each partition.
-    sequences: BTreeMap<i32, Sequence>,
     open: BTreeMap<i32, BatchBuilder>,
     /// When the first record was added to the open batches.
     oldest: Option<Instant>,
@@ -44,7 +40,6 @@ impl Batches {
         chosen: Option<i32>,
         codec: Codec,
         headers: Vec<(String, String)>,
-        producer: Option<(ProducerId, ProducerEpoch)>,
     ) -> Self {
         Self {
             topic: topic.to_owned(),
@@ -52,8 +47,6 @@ impl Batches {
             chosen,
             codec,
             headers,
-            producer,
-            sequences: BTreeMap::new(),
             open: BTreeMap::new(),
             oldest: None,
             is_full: false,
@@ -130,17 +123,7 @@ impl Batches {
         let mut batches = BTreeMap::new();
         for (partition, batch) in std::mem::take(&mut self.open) {
             let at = TopicPartition::new(&self.topic, partition);
-            let count = batch.record_count();
-            counts.insert(at.clone(), count as u64);
-            let batch = match self.producer {
-                None => batch,
-                Some((id, epoch)) => {
-                    let next = self.sequences.entry(partition).or_insert(Sequence::FIRST);
-                    let sequence = *next;
-                    *next = sequence.plus(count);
-                    batch.producer(id, epoch, sequence)
-                }
-            };
+            counts.insert(at.clone(), batch.record_count() as u64);
             batches.insert(at, Bytes::from(batch.build()));
         }
         (counts, batches)
@@ -150,7 +133,6 @@ impl Batches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::record::RecordBatchHeader;
 
     fn push(batches: &mut Batches, key: Option<&[u8]>, value: Option<&[u8]>) {
         let record = InputRecord {
@@ -162,25 +144,7 @@ mod tests {
     }
 
     fn batches(chosen: Option<i32>) -> Batches {
-        let producer = Some((ProducerId(7), ProducerEpoch(0)));
-        Batches::new("t", 3, chosen, Codec::None, Vec::new(), producer)
-    }
-
-    #[test]
-    fn the_batches_of_a_partition_have_consecutive_sequence_numbers() {
-        let mut batches = batches(None);
-        let mut first_sequences = Vec::new();
-        for _ in 0..4 {
-            push(&mut batches, None, Some(b"a"));
-            push(&mut batches, None, Some(b"b"));
-            let (_, built) = batches.take();
-            for (at, batch) in built {
-                let header = RecordBatchHeader::parse(&batch).unwrap();
-                assert_eq!(header.producer_id, ProducerId(7));
-                first_sequences.push((at.partition, header.base_sequence.0));
-            }
-        }
-        assert_eq!(first_sequences, [(0, 0), (1, 0), (2, 0), (0, 2)]);
+        Batches::new("t", 3, chosen, Codec::None, Vec::new())
     }
 
     fn partitions(batches: &mut Batches) -> Vec<(i32, u64)> {

@@ -173,7 +173,8 @@ pub(crate) fn sync(
             ) else {
                 continue;
             };
-            compacted.extend(tombstone_retention_ms(copy).map(|_| name.clone()));
+            let compaction = tombstone_retention_ms(copy).or(tombstone_retention_ms(&original));
+            compacted.extend(compaction.map(|_| name.clone()));
             if is_copying(copy) && !subject.has_diverged {
                 let mut changes = changes(&original, &wanted, copy);
                 let (replicas, last) = (topic.replication_factor(), subject.history.min_in_sync);

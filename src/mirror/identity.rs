@@ -29,7 +29,7 @@ pub(crate) enum Evidence {
     Different(String),
     /// Nothing could be compared, and new records would delete no copied ones.
     Unknown,
-    /// Nothing could be compared, and the copy is compacted and has records.
+    /// Nothing could be compared, the topic is compacted, and the copy has records.
     Replaceable,
 }
 
@@ -114,7 +114,7 @@ impl<'a> Side<'a> {
 }
 
 /// What this finds also holds for everything that was read from the source before the call.
-/// `compacted` has the topics whose copy is compacted.
+/// `compacted` has the topics that either cluster compacts.
 pub(crate) fn examine(
     (source, originals): (&mut Link, &Layout),
     (target, copies): (&mut Link, &Layout),

@@ -32,6 +32,7 @@ mod caching;
 mod compaction;
 mod defaults;
 mod directed;
+mod growth;
 mod health;
 mod journal_faults;
 mod lasting_faults;
@@ -59,7 +60,9 @@ mod tiered;
 mod tombstones;
 mod transactions;
 mod unclean_elections;
+mod unknown_logs;
 mod unknown_producers;
+mod wrong_clock;
 
 /// Broker configs with short intervals and small limits, so that background work runs within one seed.
 const SETTINGS: [(&str, &str); 9] = [

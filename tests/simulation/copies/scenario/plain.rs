@@ -108,6 +108,13 @@ impl Scenario {
             self.without_moves(Self::elect_short_logs)?;
         }
         self.heal()?;
-        self.expect_removed_replicas_deleted()
+        self.expect_removed_replicas_deleted()?;
+        match seed % 5 {
+            _ if planted.is_some() => Some(()),
+            0 => self.endure_wrong_clock(3),
+            1 => self.grow_to_default_factor(),
+            2 => self.start_with_unknown_log(),
+            _ => Some(()),
+        }
     }
 }

@@ -41,7 +41,15 @@ impl Scenario {
         self.inspect_transactions()?;
         self.crash();
         self.heal()?;
-        self.inspect_transactions()
+        self.inspect_transactions()?;
+        if planted.is_none() && seed % 5 == 1 {
+            // The other steps run without a hold time.
+            self.stage.machines[BROKER].set("log.retention.clock.jump.hold.ms", "86400000");
+            self.stage.kill(BROKER);
+            self.heal()?;
+            self.endure_wrong_clock(1)?;
+        }
+        Some(())
     }
 
     fn inject_single_broker_fault(&mut self) -> Option<()> {

@@ -100,7 +100,9 @@ def leave_old_records(start_cluster, store, default, **options):
     return source
 
 
-@pytest.mark.parametrize(("release", "retention_ms"), [(None, "-1"), (None, "8640000000"), pytest.param("0a0d097a", "-1", marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    ("release", "retention_ms"), [(None, "-1"), (None, "8640000000"), pytest.param("0a0d097a", "-1", marks=pytest.mark.long)]
+)
 def test_the_new_brokers_defaults_delete_nothing_that_is_restored(start_cluster, folder, release, retention_ms):
     store, options = folder / "store", {"binary": str(releases.build(release))} if release else {}
     source = leave_old_records(start_cluster, store, f"log.retention.ms={retention_ms}", **options)

@@ -97,7 +97,8 @@ class TestOneBroker:
             expected = {"retention.ms": "604800000", "retention.bytes": "-1", "segment.ms": "9999999"}
             assert target.configs("unnoticed").items() >= expected.items()
 
-            assert target.json("mirror trim --topics unnoticed")["partitions"] == [{"topic": "unnoticed", "partition": 0, "start_offset": 8}]
+            trimmed = target.json("mirror trim --topics unnoticed")
+            assert trimmed["partitions"] == [{"topic": "unnoticed", "partition": 0, "start_offset": 8}]
             assert (target.values("unnoticed"), target.configs("unnoticed")["retention.ms"]) == (["old-8", "old-9", "new"], "600000")
             until("the warnings end", lambda: "unnoticed" not in str(pair.status("unnoticed")["warnings"]))
 

@@ -23,8 +23,8 @@ use crate::load::committer::{
 use crate::output::progress::{Extent, Progress};
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::Loop;
 use crate::results::report::provenance::{Broker, Machine, Tool, unix_ms_now};
+use crate::results::report::{Loop, syncs_before_ack};
 use crate::setup::run_flags::RunArgs;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -314,17 +314,17 @@ fn durability(cluster: &Cluster) -> CommitsDurability {
         .and_then(|brokers| cluster.broker_settings(brokers.first()?.0).ok());
     let setting =
         |settings: &Option<Settings>, name: &str| settings.as_ref()?.get(name).cloned().flatten();
-    let flush_messages = setting(&of_topic, "flush.messages");
+    let topic = cluster.existing_topic(OFFSETS_TOPIC).ok();
+    let replication_factor = setting(&of_broker, "offsets.topic.replication.factor");
+    let has_one_replica = replication_factor.as_deref() == Some("1")
+        || topic.as_ref().is_some_and(|topic| topic.brokers.is_empty());
     CommitsDurability {
         topic: OFFSETS_TOPIC,
-        partitions: cluster
-            .existing_topic(OFFSETS_TOPIC)
-            .ok()
-            .map(|topic| topic.leaders.len()),
-        replication_factor: setting(&of_broker, "offsets.topic.replication.factor"),
+        partitions: topic.map(|topic| topic.leaders.len()),
+        replication_factor,
         min_insync_replicas: setting(&of_topic, "min.insync.replicas"),
-        synced_before_answer: flush_messages.as_ref().map(|value| value == "1"),
-        flush_messages,
+        synced_before_answer: syncs_before_ack(|name| setting(&of_topic, name), has_one_replica),
+        flush_messages: setting(&of_topic, "flush.messages"),
         flush_ms: setting(&of_topic, "flush.ms"),
     }
 }

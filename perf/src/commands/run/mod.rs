@@ -68,7 +68,7 @@ use crate::results::report::provenance::{
 use crate::results::report::{
     AuditOutcome, AuditReport, ClassReport, Durability, Headline, RawHistogram, ReadReport, Report,
     SCHEMA, SCHEMA_VERSION, SearchReport, StepReport, WorkloadReport, check_free,
-    default_directory, write_directory, write_json,
+    default_directory, syncs_before_ack, write_directory, write_json,
 };
 use crate::setup::plan::LoadPlan;
 use crate::setup::plan::PlanError;
@@ -539,7 +539,10 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
             acks: plan.acks.on_wire(),
             replication_factor: plan.replication,
             min_insync_replicas: setting("min.insync.replicas"),
-            synced_before_ack: flush_messages.as_ref().map(|value| value == "1"),
+            synced_before_ack: syncs_before_ack(
+                setting,
+                plan.replication == 1 && plan.acks.on_wire() == -1,
+            ),
             flush_messages,
             flush_ms: setting("flush.ms"),
         },

@@ -73,7 +73,8 @@ pub struct DemandArgs {
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub framing_factor: Option<f64>,
     /// How batches reach the disk. ack-buffer writes them once. journal (log.ack.buffer.bytes=0) writes batches below
-    /// 24KiB twice, and flush (flush.messages=1) those below 192KiB [default: that of the --from run, or ack-buffer]
+    /// 24KiB twice, and flush (flush.messages=1, or acks=all with one replica) those below 192KiB
+    /// [default: that of the --from run; otherwise ack-buffer, or flush with one replica]
     #[arg(long, value_name = "PATH", value_parser = write_path())]
     pub write_path: Option<WritePath>,
     /// Time between two transaction commits that reach a partition, such as 100ms; each makes it write and sync [default: that of
@@ -221,21 +222,28 @@ impl DemandArgs {
         let interval_ms = self
             .transaction_interval
             .map(|time| (time.as_millis() as u64).max(1));
+        let replication_factor = chosen(
+            self.replication_factor,
+            &measured.replication_factor,
+            REPLICATION_FACTOR,
+        );
+        // Clients default to acks=all, which an only replica syncs.
+        let usual_path = if replication_factor.value == 1 {
+            measured.only_replica_write_path.unwrap_or(WritePath::Flush)
+        } else {
+            WritePath::AckBuffer
+        };
         let mut demand = Demand {
             ingest_bytes_per_s: Sourced::new(ingest, ingest_source),
             message_bytes,
             peak_factor,
             compression_ratio,
             framing_factor: Sourced::new(1.0, Source::Derived),
-            write_path: chosen(self.write_path, &measured.write_path, WritePath::AckBuffer),
+            write_path: chosen(self.write_path, &measured.write_path, usual_path),
             lost_broker: Sourced::flag_or(self.lost_broker, LostBroker::Wait),
             lost_broker_count: Sourced::flag_or(self.lost_brokers, 1),
             rebuild_s_max: known(seconds("rebuild-within", self.rebuild_within)?, &None),
-            replication_factor: chosen(
-                self.replication_factor,
-                &measured.replication_factor,
-                REPLICATION_FACTOR,
-            ),
+            replication_factor,
             racks: Sourced::flag_or(self.racks, RACKS),
             retention_s: chosen(
                 seconds("retention", self.retention)?,

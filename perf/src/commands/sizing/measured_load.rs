@@ -21,6 +21,8 @@ pub struct MeasuredLoad {
     /// How batches reached the disk. None for the default path, in which they wait in the ack buffer (a page-cache file) and are written once.
     /// Configs can force another path.
     pub write_path: Option<Sourced<WritePath>>,
+    /// The path of a run with one replica, which also depends on its `acks`.
+    pub only_replica_write_path: Option<WritePath>,
     pub batch_bytes: Option<Sourced<u64>>,
     pub request_bytes: Option<Sourced<u64>>,
     pub consumers_per_group: Option<Sourced<u64>>,
@@ -60,6 +62,9 @@ impl MeasuredLoad {
             write_path: write_path
                 .zip(configs)
                 .map(|(path, configs)| Sourced::new(path, configs.source)),
+            only_replica_write_path: (runs.first())
+                .filter(|(_, run)| !run.is_replicated())
+                .and_then(|(_, run)| run.write_path()),
             batch_bytes: median(runs, "the batches of the run", 1.0, |run| {
                 Some(run.batches()?.stored_bytes)
             }),

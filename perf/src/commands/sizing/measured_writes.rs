@@ -33,7 +33,7 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
         let how = match other {
             WritePath::AckBuffer => "with an ack buffer",
             WritePath::Journal => "without an ack buffer",
-            WritePath::Flush => "with flush.messages=1",
+            WritePath::Flush => "with a sync before each ack",
         };
         measured.remarks.push(format!(
             "The reports were measured {how} (--write-path {}), so the plan does not use their write factor.",

@@ -81,6 +81,7 @@ struct Transactions {
 #[derive(Deserialize)]
 struct Durability {
     flush_messages: Option<String>,
+    synced_before_ack: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -530,7 +531,12 @@ impl RunReport {
 
     /// How the run's batches reached the disk. None unless the report has the configs of a Corelog broker.
     pub fn write_path(&self) -> Option<WritePath> {
-        self.chosen_write_path().or(self.provenance.write_path())
+        let unsynced = self.provenance.write_path()?;
+        let durability = self.workload.durability.as_ref();
+        if durability.is_some_and(|durability| durability.synced_before_ack == Some(true)) {
+            return Some(WritePath::Flush);
+        }
+        self.chosen_write_path().or(Some(unsynced))
     }
 
     /// The write path that the run's configs forced. None for the default path, through the ack buffer (a page-cache file).

@@ -91,6 +91,8 @@ pub struct SideSummary {
     pub checks: Vec<StepChecks>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub io_backends: Vec<String>,
+    /// `None` if the broker's configs do not show it.
+    pub synced_before_ack: Option<bool>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -183,6 +185,7 @@ impl Comparison {
                     left_out: side.left_out.clone(),
                     lagged: side.lagged.clone(),
                     checks: side.checks(),
+                    synced_before_ack: side.is_synced_before_ack(),
                     io_backends: side.io_backends.iter().cloned().collect(),
                 })
                 .collect(),

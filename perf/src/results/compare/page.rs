@@ -9,7 +9,7 @@ use super::sample::SPREAD_RUNS_MIN;
 use super::table::letter;
 use super::verdict::Verdict;
 use crate::output::page;
-use crate::results::report::number;
+use crate::results::report::{number, promise};
 
 pub fn page(comparison: &Comparison) -> String {
     let body = html! {
@@ -46,6 +46,7 @@ pub fn sides(comparison: &Comparison) -> Markup {
                     1 => "one run", runs => { (runs) " runs: median (minimum and maximum)" } }
             }
             @if !side.io_backends.is_empty() { p class="soft" { "I/O backend: " (side.io_backends.join(", ")) } }
+            @if let Some(is_synced) = side.synced_before_ack { p class="soft" { "It " (promise(is_synced)) "." } }
             @for checks in &side.checks {
                 p class=(if checks.fell_behind() { "bad" } else { "soft" }) { (checks.in_words()) }
             }

@@ -269,6 +269,13 @@ impl Side {
         }
     }
 
+    /// Whether the first run's acks waited for a sync.
+    pub fn is_synced_before_ack(&self) -> Option<bool> {
+        let durability = self.conditions.get("durability")?;
+        let fields = ["synced_before_ack", "synced_before_answer"];
+        fields.iter().find_map(|field| durability[field].as_bool())
+    }
+
     pub fn checks(&self) -> Vec<StepChecks> {
         let steps = self.tallies.iter().map(|(step, tallies)| StepChecks {
             phase: self.name_of(&Phase::Step(*step)),

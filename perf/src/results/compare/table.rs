@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::comparison::{Cell, Comparison};
 use crate::output::columns::{Column, Columns};
-use crate::results::report::number;
+use crate::results::report::{number, promise};
 
 pub fn text(comparison: &Comparison, columns: Columns) -> String {
     let mut head = String::new();
@@ -27,6 +27,9 @@ fn write_head(out: &mut String, comparison: &Comparison) -> std::fmt::Result {
         writeln!(out, "{}: {} ({runs})", letter(number), side.name)?;
         if !side.io_backends.is_empty() {
             writeln!(out, "  I/O backend: {}", side.io_backends.join(", "))?;
+        }
+        if let Some(is_synced) = side.synced_before_ack {
+            writeln!(out, "  {}", promise(is_synced))?;
         }
         for checks in &side.checks {
             writeln!(out, "  {}", checks.in_words())?;

@@ -11,6 +11,7 @@ mod groups;
 mod headline;
 mod limit;
 mod page;
+mod promise;
 pub mod provenance;
 #[cfg(test)]
 pub mod sample;
@@ -33,6 +34,7 @@ pub use files::{
 pub use groups::GroupsReport;
 pub use headline::Headline;
 pub use limit::{Limit, LimitKind, MoreLoad};
+pub use promise::{promise, syncs_before_ack};
 pub use search::{SearchReport, TryKind, TryReport};
 pub use stored::{Schema, StoredError, StoredReport};
 pub use summary::{number, text};

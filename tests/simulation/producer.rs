@@ -295,12 +295,7 @@ pub async fn run_idempotent(load: Load) {
             power_losses: now_lost,
             kills: load.kills(),
         });
-        // Like Kafka, a partition accepts any sequence from an unknown producer, so the first batch is sent alone.
-        let count = if sequence.next == 0 {
-            1
-        } else {
-            [1, 1, 1, 2, 5][load.one_of(5)]
-        };
+        let count = [1, 1, 1, 2, 5][load.one_of(5)];
         match send_in_sequence(
             &load,
             &mut client,

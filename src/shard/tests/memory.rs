@@ -15,6 +15,7 @@ use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
 use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::encode::BatchBuilder;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::simulation::DiskFaults;
@@ -170,8 +171,11 @@ fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served(
 #[test]
 fn a_flood_of_producers_waits_until_earlier_ones_can_no_longer_retry() {
     TestShard::run(async |shard| {
+        let an_hour_ago = TimestampMs(shard.parts.context.clock().now().0 - 3_600_000);
         let from = |id| {
-            let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
+            let builder = BatchBuilder::new()
+                .record(an_hour_ago, None, None)
+                .producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
             bytes::Bytes::from(builder.build())
         };
         let count = |partition: &Rc<HostedPartition>| partition.replica().producers().len();
@@ -191,8 +195,14 @@ fn a_flood_of_producers_waits_until_earlier_ones_can_no_longer_retry() {
             assert!(shard.append(partition, from(7_000)).await.is_err());
             assert_eq!(shard.append(partition, from(0)).await.unwrap(), Offset(0));
         }
-        shard.pass(601).await;
-        shard.append(&flooded[1], from(7_000)).await.unwrap();
+        // After a restart, old timestamps end the wait once the producers have had time to reconnect.
+        let shard = shard.restart().await;
+        let reopened = |old: &Rc<HostedPartition>| shard.parts.table.get(old.id()).unwrap();
+        let (quiet, flooded) = (reopened(&quiet), flooded.each_ref().map(reopened));
+        assert!(shard.append(&flooded[0], from(7_000)).await.is_err());
+        assert_eq!(shard.append(&flooded[0], from(0)).await.unwrap(), Offset(0));
+        shard.pass(61).await;
+        shard.append(&flooded[0], from(7_000)).await.unwrap();
         assert!(flooded.iter().map(count).sum::<usize>() < 10_000);
         assert_eq!(count(&quiet), 1, "the least recent are forgotten first");
     });

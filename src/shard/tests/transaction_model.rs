@@ -128,8 +128,8 @@ async fn write(log: &Fixture, model: &mut Model, random: &mut StdRng) {
             model.push(offset, None, Content::Record { key });
         }
         1..=3 => {
-            // Find the producer's next sequence: send one that no producer has, and read the expected one from the out-of-order error. An
-            // unknown producer may start with any sequence.
+            // Find the producer's next sequence: send one that no producer has, and read the expected one from the out-of-order error. A
+            // forgotten producer may continue with any sequence that it repeats.
             model.sent_count += 1;
             let mut sequence = 1_000 * model.sent_count;
             let send =
@@ -139,6 +139,8 @@ async fn write(log: &Fixture, model: &mut Model, random: &mut StdRng) {
                 answer
             {
                 sequence = expected.0;
+            }
+            if answer.is_err() {
                 answer = send(sequence).await;
             }
             model.push(answer.unwrap(), Some(id), Content::Record { key });

@@ -266,33 +266,34 @@ impl ProducerState {
     }
 
     /// Forgets the batch's producer if it has expired and is known only from recovery or catch-up, unless the batch is a retry or continues
-    /// the known sequence. Call this before [`Self::check`].
+    /// the known sequence. Returns whether it did. Call this before [`Self::check`].
     pub fn forget_if_expired(
         &mut self,
         header: &RecordBatchHeader,
         expiry: impl FnOnce() -> Expiry,
-    ) {
+    ) -> bool {
         let Some(batch) = ProducerBatch::of(header) else {
-            return;
+            return false;
         };
         let Some(entry) = self
             .producers
             .get(&batch.producer_id)
             .filter(|entry| !entry.is_live)
         else {
-            return;
+            return false;
         };
         let is_retry = entry.batches.iter().any(|known| {
             (known.first_sequence, known.timestamp) == (batch.first_sequence, header.max_timestamp)
         });
         let is_next = entry.last().last_sequence.plus(1) == batch.first_sequence;
         let continues = batch.epoch == entry.epoch && (is_retry || is_next);
-        if !continues
+        let is_forgotten = !continues
             && !self.transactions.is_open(batch.producer_id)
-            && entry.has_expired(expiry())
-        {
+            && entry.has_expired(expiry());
+        if is_forgotten {
             self.forget(batch.producer_id);
         }
+        is_forgotten
     }
 
     fn forget(&mut self, producer_id: ProducerId) {

@@ -34,10 +34,15 @@ impl Intake {
         partition: &HostedPartition,
         header: &RecordBatchHeader,
     ) -> Result<(), ProducerRefusal> {
-        (partition.producers_mut()).forget_if_expired(header, || self.context.producer_expiry());
+        let expiry = || self.context.producer_expiry();
+        let has_expired = partition.producers_mut().forget_if_expired(header, expiry);
         let Some(first) = first_batch(partition, header) else {
             return Ok(());
         };
+        if has_expired {
+            // The batch was not noted at its arrival, when the producer was still known.
+            (self.continuing).on_arrival(&first, self.context.clock().monotonic());
+        }
         let may_have_written = self.may_have_written(partition, header.producer_id);
         self.continuing.check(&first, may_have_written)?;
         (self.producer_memory.make_room_for_idempotent(partition))

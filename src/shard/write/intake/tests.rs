@@ -79,10 +79,13 @@ fn recovery_does_not_revive_a_producer_whose_last_batch_has_expired() {
             shard.parts.lookups.active_producers(written.id()).unwrap(),
             []
         );
-        for (sequence, offset) in [(0, 0), (5, 1)] {
-            let appended = shard.append(&partition, old_batch(sequence)).await;
-            assert_eq!(appended.unwrap(), Offset(offset));
-        }
+        let send = |sequence| shard.append(&partition, old_batch(sequence));
+        assert_eq!(send(0).await.unwrap(), Offset(0));
+        assert!(matches!(
+            send(5).await,
+            Err(PartitionError::Producer(ProducerRefusal::MustRepeat(_)))
+        ));
+        assert_eq!(send(5).await.unwrap(), Offset(1));
     });
 }
 

@@ -41,8 +41,11 @@ LARGE_BYTES = 300_000
 RETRIABLE_ERRORS = {14, 15, 16, 51}
 
 
-def write(cluster: LocalCluster, binary: str) -> None:
-    """`binary` is the release itself, not a launcher that sets a boot id."""
+def write(cluster: LocalCluster, binary: str, defers: bool = True) -> None:
+    """`binary` is the release itself, not a launcher that sets a boot id.
+
+    `defers` says that it defers the syncs of an only replica, as releases up to 0a0d097a do. Otherwise UNSYNCED loses nothing.
+    """
     kept = {"retention.ms": "-1"}
     # With this flush.ms, a small batch stays in the ack buffer.
     unsynced = {"flush.ms": "3600000"}
@@ -53,15 +56,15 @@ def write(cluster: LocalCluster, binary: str) -> None:
     admin = AdminClient(as_super_user(cluster))
     await_all(admin.create_topics(topics))
     until("all brokers know the topics", lambda: all(states(address, name) for address in cluster.clients.values() for name in TOPICS))
-    write_losses(cluster, binary)
+    write_losses(cluster, binary, defers)
     write_long_log(cluster)
-    expect_files(cluster.folder)
+    expect_files(cluster.folder, defers)
 
 
-def expect_files(folder: pathlib.Path) -> None:
+def expect_files(folder: pathlib.Path, defers: bool = True) -> None:
     """Each replica of the long log has a table, and each topic that has lost records has its mark. `folder` is the cluster's."""
     assert nodes_with_table(folder) == set(NODES), f"only the nodes {nodes_with_table(folder)} have a segment table"
-    for topic, kinds in MARK_KINDS.items():
+    for topic, kinds in (MARK_KINDS if defers else MARK_KINDS | {UNSYNCED: {"tail"}}).items():
         found = mark_kinds(folder, topic)
         assert found == kinds | (ORDERING_KINDS if "ordered" in found else set()), f"{topic} has the loss marks {found}"
 
@@ -130,7 +133,7 @@ def begin_deferred_transaction(cluster: LocalCluster, topic: str) -> None:
     send(producer, topic, "large".ljust(LARGE_BYTES, "."))
 
 
-def write_losses(cluster: LocalCluster, binary: str) -> None:
+def write_losses(cluster: LocalCluster, binary: str, defers: bool) -> None:
     """Leaves two open transactions that have each lost a batch, and two groups that have committed lost records.
 
     The records that the power loss takes are never sent. That leaves the same files, whenever the broker writes.
@@ -142,7 +145,8 @@ def write_losses(cluster: LocalCluster, binary: str) -> None:
     write_batches(cluster, SHORTENED, 1, SURVIVING_VALUES)
     commit(cluster, GROUP_WITHOUT_EPOCH, TopicPartition(SHORTENED, 0, LOST_END))
     commit(cluster, GROUP_WITH_EPOCH, TopicPartition(SHORTENED, 0, LOST_END, leader_epoch=0))
-    begin_deferred_transaction(cluster, UNSYNCED)
+    if defers:
+        begin_deferred_transaction(cluster, UNSYNCED)
     cluster.script("kill", LOSING_NODE)
     (segment,) = cluster.path(LOSING_NODE, "").glob(f"*/{DAMAGED}-0/*.log")
     with segment.open("r+b") as file:
@@ -197,12 +201,12 @@ def try_commit(cluster: LocalCluster, transactional_id: str) -> int:
     return int(until(f"the coordinator of {transactional_id} decides", outcome)[0])
 
 
-def check_transactions(cluster: LocalCluster, was_deferring: bool = False) -> None:
+def check_transactions(cluster: LocalCluster, was_deferring: bool = False, defers: bool = True) -> None:
     """No transaction that may have lost a batch commits, and the next transaction of each producer does.
 
-    `was_deferring` says that the machine has rebooted while DEFERRING had its mark and an open transaction.
+    `was_deferring` says that the machine has rebooted while DEFERRING had its mark and an open transaction. `defers` is as for `write`.
     """
-    topics = [DAMAGED, UNSYNCED, *([DEFERRING] if was_deferring else [])]
+    topics = [DAMAGED, *([UNSYNCED] if defers else []), *([DEFERRING] if was_deferring else [])]
     for topic in topics:
         assert try_commit(cluster, topic) != 0, f"the transaction {topic} has committed without all its batches"
     for topic in topics:

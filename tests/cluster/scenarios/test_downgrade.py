@@ -128,7 +128,7 @@ def test_a_cluster_at_level_8_rolls_back_to_27702d58_also_after_a_kill(binary: s
     old = str(releases.build("27702d58"))
     with LocalCluster(binary, folder, 3, ["cluster.level.pin=8"]) as cluster, level_8.start_source(binary, folder) as source:
         cluster.await_whole()
-        level_7.write(cluster, binary)
+        level_7.write(cluster, binary, defers=False)
         level_8.write(cluster, source)
         for node in cluster.clients:
             if node != 2:
@@ -138,7 +138,7 @@ def test_a_cluster_at_level_8_rolls_back_to_27702d58_also_after_a_kill(binary: s
             level_7.check_long_log(cluster, round_number=node)
             level_7.check_groups(cluster)
             level_8.check(cluster, source, old, round_number=node)
-        level_7.check_transactions(cluster)
+        level_7.check_transactions(cluster, defers=False)
         level_8.promote(cluster, source, old)
 
 
@@ -146,7 +146,7 @@ def test_a_cluster_at_level_9_rolls_back_to_0a0d097a_also_after_a_kill(binary: s
     old = str(releases.build("0a0d097a"))
     with LocalCluster(binary, folder, 3, ["cluster.level.pin=9"]) as cluster:
         cluster.await_whole()
-        level_7.write(cluster, binary)
+        level_7.write(cluster, binary, defers=False)
         level_9.write(cluster)
         for node in cluster.clients:
             if node != 2:
@@ -155,5 +155,5 @@ def test_a_cluster_at_level_9_rolls_back_to_0a0d097a_also_after_a_kill(binary: s
             cluster.await_whole()
             level_7.check_long_log(cluster, round_number=node)
             level_7.check_groups(cluster)
-        level_7.check_transactions(cluster)
+        level_7.check_transactions(cluster, defers=False)
         level_9.check(cluster)

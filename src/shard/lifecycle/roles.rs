@@ -319,7 +319,13 @@ mod tests {
     fn a_new_replica_that_becomes_leader_syncs_its_log_whatever_flush_ms_is() {
         TestShard::run(async |shard| {
             let partition = shard
-                .create("t", &[("flush.ms", &i64::MAX.to_string())])
+                .create(
+                    "t",
+                    &[
+                        ("flush.ms", &i64::MAX.to_string()),
+                        ("flush.only.replica", "false"),
+                    ],
+                )
                 .await;
             shard.produce(&partition, 10).await.unwrap();
             let synced = || partition.replica().log().marks().durable_synced().offset;

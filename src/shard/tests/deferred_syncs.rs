@@ -3,30 +3,56 @@ use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_metadata::{MetadataRecord, Partition};
 
 use super::*;
+use crate::test_shard::file_count;
 
-const CONFIGS: &[(&str, &str)] = &[("flush.ms", "600000"), ("segment.bytes", "100000000")];
+const CONFIGS: &[(&str, &str)] = &[
+    ("flush.ms", "600000"),
+    ("segment.bytes", "100000000"),
+    ("flush.only.replica", "false"),
+];
 
-/// Reaches the rate for deferred syncs, and returns whether the next ack still comes after a sync.
-async fn syncs_when_busy(log: &Fixture, producer: i64) -> bool {
-    for sequence in 0..4 {
-        log.send_batch(transactional(
-            (producer, 0),
-            sequence,
-            b"k",
-            TestShard::LARGE_BYTES,
-        ))
-        .await
-        .unwrap();
+/// Sends more than the rate for deferred syncs, and returns whether the last ack comes after a sync.
+async fn syncs_from(log: &Fixture, producer: i64, first_sequence: i32) -> bool {
+    let mut offset = 0;
+    for sequence in first_sequence..first_sequence + 6 {
+        corelog_io::executor::sleep(Duration::from_millis(400)).await;
+        let batch = transactional((producer, 0), sequence, b"k", TestShard::LARGE_BYTES);
+        offset = log.send_batch(batch).await.unwrap();
     }
-    log.shard.pass(2).await;
-    let offset = log.send((producer, 0), 4).await.unwrap();
-    log.partition
-        .replica()
-        .log()
-        .marks()
-        .durable_synced()
-        .offset
-        > Offset(offset)
+    is_synced(log, offset)
+}
+
+fn is_synced(log: &Fixture, offset: i64) -> bool {
+    let replica = log.partition.replica();
+    replica.log().marks().durable_synced().offset > Offset(offset)
+}
+
+/// Like `syncs_from`, in the producer's second transaction.
+async fn syncs_when_busy(log: &Fixture, producer: i64) -> bool {
+    log.send((producer, 0), 0).await.unwrap();
+    log.end((producer, 0), Commit).await.unwrap();
+    syncs_from(log, producer, 1).await
+}
+
+#[test]
+fn the_first_transaction_of_a_producer_is_never_deferred() {
+    TestShard::run(async |shard| {
+        let log = Fixture::new(shard, Classic, CONFIGS).await;
+        assert!(!syncs_when_busy(&log, 1).await);
+        assert!(syncs_from(&log, 2, 0).await);
+    });
+}
+
+#[test]
+fn a_producer_that_rests_gets_its_batches_synced_and_loses_its_mark() {
+    TestShard::run(async |shard| {
+        let log = Fixture::new(shard, Classic, CONFIGS).await;
+        assert!(!syncs_when_busy(&log, 1).await);
+        assert_eq!(file_count(&log.partition, ".loss"), 1);
+        log.shard.pass(3).await;
+        assert!(is_synced(&log, 7));
+        assert_eq!(file_count(&log.partition, ".loss"), 0);
+    });
 }
 
 #[test]

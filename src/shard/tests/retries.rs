@@ -34,11 +34,16 @@ fn a_retry_that_is_queued_when_the_disk_fills_gets_its_offset() {
         let partition = shard.create("t", &configs).await;
         let send = |sequence| shard.append(&partition, sequenced(sequence, 10));
         send(0).await.unwrap();
-        let [first, new, last] = [0, 1, 0].map(send);
+        // Each validation yields at random, so one of these surely makes the others queue up.
+        let earlier = [0; 20].map(send);
+        let [new, last] = [1, 0].map(send);
         shard.set_room(Room::Reserve);
-        assert_eq!(first.await.unwrap(), Offset(0));
+        for retry in earlier {
+            assert_eq!(retry.await.unwrap(), Offset(0));
+        }
         assert_eq!(last.await.unwrap(), Offset(0));
-        assert!(matches!(new.await, Err(PartitionError::NoRoom(_))));
+        let new = new.await;
+        assert!(matches!(new, Err(PartitionError::NoRoom(_))), "{new:?}");
     });
 }
 

@@ -180,7 +180,12 @@ fn write_caching_never_applies_to_transactional_batches_or_markers() {
 #[test]
 fn only_transactional_batches_and_markers_are_synced_before_their_acks() {
     TestShard::run(async |shard| {
-        let log = Fixture::new(shard, Classic, &[("flush.ms", "60000")]).await;
+        let log = Fixture::new(
+            shard,
+            Classic,
+            &[("flush.ms", "60000"), ("flush.only.replica", "false")],
+        )
+        .await;
         let synced = || {
             let replica = log.partition.replica();
             replica.log().marks().durable_synced().offset.0

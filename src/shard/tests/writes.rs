@@ -2,13 +2,15 @@
 
 use crate::command::PartitionError;
 use crate::test_shard::{TestShard, file_count, stored_checkpoint};
-use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::model::{NodeId, Offset, TimestampMs};
 use corelog_io::simulation::DiskFaults;
+use corelog_metadata::Partition;
 
 #[test]
 fn a_write_outlasts_a_shortage_of_descriptors() {
     TestShard::run(async |shard| {
-        let partition = shard.create("t", &[]).await;
+        // A synced batch of this size would go to the journal, which is always open.
+        let partition = shard.create("t", &[("flush.only.replica", "false")]).await;
         shard.produce(&partition, 10).await.unwrap();
         shard.parts.context.files().close_log(partition.log_id());
         shard.disk.set_faults(DiskFaults {
@@ -130,5 +132,23 @@ fn a_checkpoint_syncs_the_log_and_stores_the_high_watermark_apart_from_the_end()
             (stored.high_watermark.offset, stored.recovery_point.offset),
             (Offset(1), Offset(2))
         );
+    });
+}
+
+#[test]
+fn an_ack_that_waits_while_the_isr_shrinks_to_the_leader_follows_a_sync() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[("flush.ms", "600000")]).await;
+        let synced = || partition.replica().log().marks().durable_synced().offset;
+        let mut state = Partition::new(vec![TestShard::NODE, NodeId(2)]);
+        shard.set_partition(partition.id(), &state).await;
+        shard.parts.context.grant_lease();
+        let waiting = shard.produce(&partition, 10);
+        shard.pass(1).await;
+        assert_eq!(synced(), Offset(0));
+        (state.isr, state.partition_epoch) = (vec![TestShard::NODE], 1);
+        shard.set_partition(partition.id(), &state).await;
+        assert_eq!(waiting.await.unwrap(), Offset(0));
+        assert_eq!(synced(), Offset(1));
     });
 }

@@ -4,7 +4,9 @@ from harness.command_line import CommandLine
 from harness.local_cluster import until
 
 
-def test_only_topics_with_the_default_replication_factor_grow_after_a_drain(start_cluster):
+def test_only_topics_with_the_default_replication_factor_grow_after_a_drain(
+    start_cluster,
+):
     cluster = start_cluster(3)
     corelog = CommandLine(cluster)
 
@@ -22,10 +24,26 @@ def test_only_topics_with_the_default_replication_factor_grow_after_a_drain(star
     assert in_sync("default") == [(1, 1)] * 2
 
     corelog.run("config alter --broker 2 --unset cordoned.log.dirs")
-    until("the topics grow", lambda: in_sync("default") + in_sync("lowered") == [(2, 2)] * 3)
-    until("the growth is complete", lambda: corelog.run("topic alter lowered --replication-factor 1 --yes", code=None).returncode == 0)
+    until(
+        "the topics grow",
+        lambda: in_sync("default") + in_sync("lowered") == [(2, 2)] * 3,
+    )
+    until(
+        "the growth is complete",
+        lambda: (
+            corelog.run(
+                "topic alter lowered --replication-factor 1 --yes", code=None
+            ).returncode
+            == 0
+        ),
+    )
     corelog.run("config alter --broker 3 --unset cordoned.log.dirs")
     until("the topic grows again", lambda: in_sync("default") == [(3, 3)] * 2)
     assert in_sync("explicit") == in_sync("lowered") == [(1, 1)]
     cluster.script("kill", 1)
-    until("the record is read", lambda: corelog.run("consume default --until-end", code=None).stdout == "kept\n")
+    until(
+        "the record is read",
+        lambda: (
+            corelog.run("consume default --until-end", code=None).stdout == "kept\n"
+        ),
+    )

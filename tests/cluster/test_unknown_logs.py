@@ -13,7 +13,9 @@ PARTITIONS = 4
 
 def produce(corelog, topic):
     for partition in range(PARTITIONS):
-        corelog.run(f"produce {topic} --partition {partition}", "\n".join([*VALUES, ""]))
+        corelog.run(
+            f"produce {topic} --partition {partition}", "\n".join([*VALUES, ""])
+        )
 
 
 def await_removal_of_strays(cluster, log_dir):
@@ -21,7 +23,10 @@ def await_removal_of_strays(cluster, log_dir):
     (log_dir / "probe-0").mkdir()
     (log_dir / "probe-0/00000000000000000000.log").touch()
     cluster.script("restart", 1)
-    until("the empty stray directory is removed", lambda: not list(log_dir.glob("probe-*")))
+    until(
+        "the empty stray directory is removed",
+        lambda: not list(log_dir.glob("probe-*")),
+    )
 
 
 @pytest.mark.parametrize(
@@ -31,10 +36,14 @@ def await_removal_of_strays(cluster, log_dir):
         ("kill", "a/__metadata", "partitions"),
         ("stop", "a", "the new topic of that name"),
         pytest.param("stop", "a", "the topic", marks=pytest.mark.long),
-        pytest.param("kill", "a/__metadata", "the new topic of that name", marks=pytest.mark.long),
+        pytest.param(
+            "kill", "a/__metadata", "the new topic of that name", marks=pytest.mark.long
+        ),
     ],
 )
-def test_logs_that_older_metadata_lacks_are_kept_and_return_with_the_newer_metadata(start_cluster, folder, how, older, lacks):
+def test_logs_that_older_metadata_lacks_are_kept_and_return_with_the_newer_metadata(
+    start_cluster, folder, how, older, lacks
+):
     cluster = start_cluster(1, [f"log.dirs={folder}/a,{folder}/b", *CONFIGS])
     corelog, place = CommandLine(cluster), folder / older
     if lacks != "the topic":
@@ -85,8 +94,12 @@ def test_the_report_ends_when_the_operator_deletes_the_directory(start_cluster):
     corelog.run("cluster health --wait")
 
 
-@pytest.mark.parametrize("pin", [[], pytest.param(["cluster.level.pin=9"], marks=pytest.mark.long)])
-def test_a_topic_that_is_deleted_while_a_broker_is_down_leaves_nothing_there(start_cluster, pin):
+@pytest.mark.parametrize(
+    "pin", [[], pytest.param(["cluster.level.pin=9"], marks=pytest.mark.long)]
+)
+def test_a_topic_that_is_deleted_while_a_broker_is_down_leaves_nothing_there(
+    start_cluster, pin
+):
     cluster = start_cluster(3, [*CONFIGS, *pin])
     corelog, data = CommandLine(cluster), cluster.path(3, "data")
     for topic in "gone", "again":
@@ -98,4 +111,7 @@ def test_a_topic_that_is_deleted_while_a_broker_is_down_leaves_nothing_there(sta
     corelog.run("topic create again --partitions 1")
     cluster.script("restart", 3)
     corelog.run("cluster health --wait")
-    until("only the new replica is left", lambda: [path.name for path in data.glob("[ga]*-*")] == ["again-0"])
+    until(
+        "only the new replica is left",
+        lambda: [path.name for path in data.glob("[ga]*-*")] == ["again-0"],
+    )

@@ -16,13 +16,14 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey;
 use tempfile::TempDir;
 
-use corelog::client::cluster::Cluster;
-use corelog::client::connection::ClientOptions;
-use corelog::client::error::ClientError;
-use corelog::client::metadata::TopicPartition;
-use corelog::client::produce::{Acks, Delivery};
-use corelog::client::topics::NewTopic;
-use corelog::client::{BatchBuilder, Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_client::cluster::Cluster;
+use corelog_client::connection::ClientOptions;
+use corelog_client::error::ClientError;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::produce::{Acks, Delivery};
+use corelog_client::topics::NewTopic;
 
 use crate::broker::{Broker, new_directory};
 

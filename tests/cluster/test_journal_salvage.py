@@ -14,7 +14,7 @@ from harness.replicated import Replicated, batch
 
 SETTINGS = [f"log.journal.bytes={4 << 20}", f"cores={min(os.sched_getaffinity(0))}"]
 # With these configs, the file has the only copy of a small batch.
-RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.interval.ms=600000"]}
+RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.interval.ms=600000", "log.flush.only.replica=false"]}
 # The header reports a block within two seconds.
 HEADER_DELAY_S = 4
 # A batch has a multiple of 8 bytes, so no sector ends inside a base offset. If only its leading zeros were lost, the batch would be intact.

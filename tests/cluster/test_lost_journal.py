@@ -6,7 +6,7 @@ import pytest
 from harness.command_line import CHECK_FAILED, CommandLine
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch
-from scenarios.journal import RING_CONFIGS, SETTINGS
+from scenarios.journal import FIRST_BLOCK_POSITION, RING_CONFIGS, SETTINGS
 from test_missing_logs import Brokers
 from test_power_loss import commit, committed
 
@@ -48,7 +48,12 @@ def remove_all(path):
 
 
 def shorten(path):
-    path.write_bytes(path.read_bytes()[:8192])
+    path.write_bytes(path.read_bytes()[:FIRST_BLOCK_POSITION])
+
+
+def zero_first_block(path):
+    whole = path.read_bytes()
+    path.write_bytes(whole[:FIRST_BLOCK_POSITION] + bytes(4096) + whole[FIRST_BLOCK_POSITION + 4096 :])
 
 
 def zero(path):
@@ -124,8 +129,11 @@ def test_only_the_partitions_of_the_disk_with_the_lost_journal_wait(start_cluste
     brokers.await_health(f"{brokers.path(1, 'b')} of node 1 has lost a journal file")
 
 
-@pytest.mark.parametrize("synced", ["", pytest.param("ab", marks=pytest.mark.long)])
-def test_a_partition_waits_if_all_its_replicas_have_lost_their_journals(start_cluster, synced):
+@pytest.mark.parametrize(
+    ("synced", "damage"),
+    [("", remove_all), pytest.param("ab", remove_all, marks=pytest.mark.long), pytest.param("", zero_first_block, marks=pytest.mark.long)],
+)
+def test_a_partition_waits_if_all_its_replicas_have_lost_journaled_records(start_cluster, synced, damage):
     cluster = start_cluster(3, SETTINGS)
     topic = Replicated(cluster, "t")
     topic.confirm(1, synced)
@@ -135,7 +143,7 @@ def test_a_partition_waits_if_all_its_replicas_have_lost_their_journals(start_cl
     topic.confirm(topic.await_isr(1, 2, 3), "cd")
     kill_all(cluster)
     for node in cluster.clients:
-        shutil.rmtree(journal(cluster, node))
+        damage(journal(cluster, node) / "0.acks")
         cluster.path(node, "broker.log").write_text("ready:\n")
     restart_all(cluster)
     expect_wait(cluster, topic)

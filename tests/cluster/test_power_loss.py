@@ -257,6 +257,8 @@ def test_a_transaction_that_has_lost_a_batch_does_not_commit_and_the_next_one_do
     for _ in range(2):
         cluster.script("kill", brokers)
         restart(cluster, brokers)
+    if damage is remove_journal:
+        run(cluster.binary, "cluster", "elect", "--unclean", "--all", "-b", cluster.bootstrap)
     expect_refusal(producer)
     producer = begin_transfer(cluster)
     # The earlier loss does not count against this transaction.
@@ -279,6 +281,8 @@ def test_a_transaction_that_has_lost_a_batch_on_every_replica_does_not_commit(st
         cluster.script("kill", node)
         damage(cluster.path(node, "data"))
     restart(cluster, 2, 3)
+    # Neither replica leads until the loss is accepted.
+    run(cluster.binary, "cluster", "elect", "--unclean", "--all", "-b", cluster.bootstrap)
     expect_refusal(producer)
     assert read_committed(cluster, "credit") == []
 

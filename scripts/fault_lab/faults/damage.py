@@ -193,6 +193,9 @@ def only_replica_short_journal(lab: Round) -> None:
         for file, position in locate(lab.rig.disks[broker].data, "__journal/*", last):
             os.truncate(file, position)
         lab.rig.start(broker)
+        lab.rig.require("the broker is ready", lambda: lab.rig.is_ready(broker))
+        # The partition waits until the loss is accepted.
+        lab.rig.command("cluster", "elect", "--unclean", "--all")
         lab.audit_own(script.history)
 
 

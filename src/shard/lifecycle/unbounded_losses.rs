@@ -27,7 +27,7 @@ const MARK_FILE: &str = "unaccepted.loss";
 /// How many threads look for marks at a start.
 const LOOKUP_THREADS: usize = 8;
 
-/// Marks the replicas in `log_dir` that have an unbounded loss, and keeps the marked only replicas
+/// Marks the replicas in `log_dir` that could reuse offsets, and keeps the marked only replicas
 /// offline. Returns the other marked replicas, for the controller. Does blocking I/O.
 pub fn hold_at_start(
     log_dirs: &LogDirs,
@@ -49,7 +49,14 @@ pub fn hold_at_start(
             }
             let directory = PartitionDirectory::new(log_dir.path(), &topic.name, id);
             let mark = directory.path().join(MARK_FILE);
-            if log_dir.stored_journal().has_unbounded_loss(id)
+            let journal = log_dir.stored_journal();
+            // Only the salvage of an only replica skips the offsets of damaged blocks.
+            let may_reuse_offsets = if state.is_replicated() {
+                journal.has_lost_blocks(id)
+            } else {
+                journal.has_unbounded_loss(id)
+            };
+            if may_reuse_offsets
                 && created.may_include(id)
                 && !log_dirs.is_missing(id)
                 && fs::is_dir(directory.path())

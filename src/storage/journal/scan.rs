@@ -107,6 +107,8 @@ pub struct ScannedRing {
     trust: Trust,
     /// Set for an ack buffer that has fewer blocks than its ring's header reports.
     is_outdated: bool,
+    /// Acknowledged blocks are missing or beyond correction.
+    pub has_lost_blocks: bool,
 }
 
 impl ScannedRing {
@@ -171,7 +173,8 @@ impl ScannedRing {
             }
         }
         ring.intact_below = hole;
-        if ring.keep_valid(header.tail.sequence, promised_below(progress)) {
+        ring.has_lost_blocks = ring.keep_valid(header.tail.sequence, promised_below(progress));
+        if ring.has_lost_blocks {
             ring.salvage(&mut window, header, promised_below(progress))?;
         }
         ring.read_runs(&mut window, hole, &mut |entry| {
@@ -191,6 +194,7 @@ impl ScannedRing {
             intact_below: BlockSequence(u64::MAX),
             trust,
             is_outdated: false,
+            has_lost_blocks: false,
         }
     }
 

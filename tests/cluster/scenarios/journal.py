@@ -13,7 +13,7 @@ CORES = [str(core) for core in sorted(os.sched_getaffinity(0))[:2]]
 SETTINGS = ["broker.session.timeout.ms=4000", "auto.leader.rebalance.enable=false", f"log.journal.bytes={1 << 20}", f"cores={CORES[0]}"]
 FIRST_BLOCK_POSITION = 8192
 # The files that can hold the only copy of a small batch, and the configs with which they do.
-RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": []}
+RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.only.replica=false"]}
 
 
 def ring(cluster: LocalCluster, node: int, name: str = "0.ring") -> pathlib.Path:

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{JournalLoss, StoredJournal, locked};
+use super::{JournalLoss, ScannedRing, StoredJournal, locked};
 use crate::recovery::recover::{Crash, LostEntries};
 use corelog_base::model::TopicPartition;
 
@@ -33,6 +33,22 @@ pub trait CrashEvidence {
     /// Whether `partition` may have lost acknowledged records whose offsets are unknown, because a
     /// whole file or its end is missing or outdated.
     fn has_unbounded_loss(&self, partition: TopicPartition) -> bool;
+
+    /// Whether a file with entries of `partition` has lost acknowledged blocks, of any extent.
+    fn has_lost_blocks(&self, partition: TopicPartition) -> bool;
+}
+
+impl StoredJournal {
+    /// Whether `partition` may have had entries in a file that is missing, or for which `has_lost` holds.
+    fn is_affected(&self, partition: TopicPartition, has_lost: fn(&ScannedRing) -> bool) -> bool {
+        let counts = |loss: &JournalLoss| {
+            let mut files = self.rings.iter().flatten();
+            self.may_lack_files
+                || files
+                    .any(|file| has_lost(file) && (loss.ring.is_none() || loss.path == file.path))
+        };
+        (self.losses.iter()).any(|loss| self.may_affect(loss, partition) && counts(loss))
+    }
 }
 
 impl CrashEvidence for StoredJournal {
@@ -53,13 +69,13 @@ impl CrashEvidence for StoredJournal {
     }
 
     fn has_unbounded_loss(&self, partition: TopicPartition) -> bool {
-        let is_unbounded = |loss: &JournalLoss| {
-            let mut files = self.rings.iter().flatten();
-            let is_of_loss = |path| loss.ring.is_none() || loss.path == path;
-            self.may_lack_files
-                || files.any(|file| file.has_unbounded_loss() && is_of_loss(file.path.as_path()))
-        };
-        (self.losses.iter()).any(|loss| self.may_affect(loss, partition) && is_unbounded(loss))
+        self.is_affected(partition, ScannedRing::has_unbounded_loss)
+    }
+
+    fn has_lost_blocks(&self, partition: TopicPartition) -> bool {
+        self.is_affected(partition, |file| {
+            file.has_lost_blocks || file.has_unbounded_loss()
+        })
     }
 
     fn note_power_loss(&self) {

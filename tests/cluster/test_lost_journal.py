@@ -29,6 +29,10 @@ def kill_all(cluster):
         cluster.script("kill", node)
 
 
+def await_ready_count(cluster, node, count):
+    until("the broker is ready", lambda: cluster.path(node, "broker.log").read_text().count("ready:") >= count)
+
+
 def expect_wait(cluster, topic):
     """Also after another restart, when the journal is new."""
     corelog = CommandLine(cluster)
@@ -37,7 +41,7 @@ def expect_wait(cluster, topic):
             kill_all(cluster)
             restart_all(cluster)
         for node in cluster.clients:
-            until("the broker is ready", lambda node=node: cluster.path(node, "broker.log").read_text().count("ready:") >= 2 + has_restarted)
+            await_ready_count(cluster, node, 2 + has_restarted)
         until("health names the command", lambda: "--unclean" in corelog.run("cluster health", code=None).stdout)
         corelog.run("cluster health", code=CHECK_FAILED)
         assert all(topic.produce(node, batch("early"))[0] != 0 for node in cluster.clients)

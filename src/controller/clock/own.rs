@@ -174,9 +174,10 @@ impl OwnClock {
 
 impl Jumps {
     fn step_forward(&mut self, ms: i64, noticed: Noticed) {
-        // Downtime is no correction of an earlier backward jump.
-        if noticed != Noticed::AtReboot {
-            self.back_ms = zero_if_negligible(self.back_ms - ms);
+        // A reboot corrects an earlier backward jump only as a whole. Anything less is downtime.
+        let left_ms = zero_if_negligible(self.back_ms - ms);
+        if noticed != Noticed::AtReboot || left_ms == 0 {
+            self.back_ms = left_ms;
         }
         if self.forward.len() == JUMPS_MAX {
             let oldest = self.forward.remove(0);

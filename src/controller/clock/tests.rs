@@ -197,3 +197,17 @@ fn other_nodes_confirm_a_downtime_at_once() {
     node.reboot_after(8 * DAY_MS as u64);
     assert_eq!((node.errors_ms(), node.watch.fault()), ((0, 0), None));
 }
+
+#[test]
+fn timestamps_are_right_after_a_reboot_that_corrects_a_backward_jump() {
+    for others_ms in [&[][..], &[0, 0]] {
+        let mut node = Node::new(0, others_ms);
+        node.restart_after(|node| node.step(-8 * DAY_MS));
+        node.restart_after(|node| {
+            node.boot_id += 1;
+            node.clock.advance(Duration::from_secs(600));
+            node.step(8 * DAY_MS);
+        });
+        assert_eq!(node.errors_ms().1, 0);
+    }
+}

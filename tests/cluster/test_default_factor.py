@@ -1,7 +1,9 @@
 """A topic that took the default replication factor while too few brokers were available grows to it."""
 
+import pytest
 from harness.command_line import CommandLine
 from harness.local_cluster import until
+from harness.tiered_topic import TieredTopic, directory_configs
 
 
 def test_only_topics_with_the_default_replication_factor_grow_after_a_drain(
@@ -47,3 +49,15 @@ def test_only_topics_with_the_default_replication_factor_grow_after_a_drain(
             corelog.run("consume default --until-end", code=None).stdout == "kept\n"
         ),
     )
+
+
+@pytest.mark.long
+def test_a_topic_that_is_restored_while_a_broker_is_away_gets_three_replicas(start_cluster, folder):
+    cluster = start_cluster(3, directory_configs(folder / "store"))
+    source = TieredTopic(cluster, "orders", "--partitions 1")
+    source.write(11)
+    source.await_evicted(10)
+    cluster.script("stop", 3)
+    source.corelog.run("topic restore orders --as copy")
+    cluster.script("restart", 3)
+    until("three replicas are in sync", lambda: len(source.corelog.json("topic describe copy")[0]["partitions"][0]["in_sync"]) == 3)

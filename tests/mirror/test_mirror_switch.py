@@ -5,6 +5,7 @@ import signal
 
 import pytest
 from harness.broker import Corelog
+from harness.command_line import CommandLine
 from harness.local_cluster import until
 from harness.ports import reserve
 from harness.schema_wire import SchemaWire
@@ -165,3 +166,15 @@ class TestSwitch:
             source.create("purged-last")
             pair.await_copy("purged-last")
         assert [target.bounds(topic)[0] for topic in topics] == [0] * len(topics)
+
+
+@pytest.mark.long
+def test_a_state_topic_that_is_created_while_a_broker_is_away_gets_three_replicas(binary, folder, start_cluster):
+    target = start_cluster(3, CORELOG)
+    corelog = CommandLine(target)
+    pair = Pair(folder, Side(binary, start_cluster(1, CORELOG).bootstrap), Side(binary, target.bootstrap))
+    pair.source.create("t")
+    target.script("stop", 3)
+    pair.copy("t")
+    target.script("restart", 3)
+    until("three replicas are in sync", lambda: len(corelog.json("topic describe __corelog_mirror")[0]["partitions"][0]["in_sync"]) == 3)

@@ -269,10 +269,20 @@ pub(crate) fn write(link: &mut Link, mut entries: &[Entry]) -> Result<(), Failur
 }
 
 pub(crate) fn create_topic(link: &mut Link) -> Result<(), Failure> {
+    let name = STATE_TOPIC.to_owned();
+    let broker_count = link.layout_of(&[])?.brokers.len();
+    let mut replication = Some(broker_count.min(REPLICAS_MAX) as i16);
+    if broker_count < REPLICAS_MAX {
+        // A topic that takes the target's default grows with the target's brokers.
+        let (defaults, _) = topics::default_replication(link, &[&name])?;
+        if defaults.get(&name).copied() >= replication {
+            replication = None;
+        }
+    }
     let topic = NewTopic {
-        name: STATE_TOPIC.to_owned(),
+        name,
         partitions: Some(1),
-        replication: Some(link.layout_of(&[])?.brokers.len().min(REPLICAS_MAX) as i16),
+        replication,
         settings: TOPIC_CONFIGS
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into(),

@@ -28,7 +28,7 @@ use crate::cli::{print, print_notice, to_json};
 use corelog_base::config::StoreAddress;
 use corelog_base::model::{TopicId, TopicName};
 use corelog_client::cluster::Cluster;
-use corelog_client::configs::Resource;
+use corelog_client::configs::{ConfigSource, Resource};
 use corelog_client::error::ErrorCode;
 use corelog_client::topics::NewTopic;
 use corelog_io::random;
@@ -66,7 +66,7 @@ pub(in crate::cli) struct RestoreArguments {
     /// Give the restored topic another name.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
-    /// Number of replicas of each partition [default: as before, but at most the number of brokers]
+    /// Number of replicas of each partition [default: as before; with too few brokers, it grows to 3 later]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Set a topic config, overriding the stored one; may be repeated.
@@ -106,7 +106,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
         CliError::Input(format!("topic '{name}' has been deleted from the store"))
     })?;
     source::check_description(&stored, arguments.allow_missing)?;
-    let topic = target.adapt(stored.description, new_name, arguments);
+    let (topic, new) = target.adapt(stored.description, new_name, arguments);
 
     // Send a validate-only CreateTopics first, so that a topic that the cluster would reject fails before anything is copied.
     let trial = RestoreRequest {
@@ -114,7 +114,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
         manifests: Vec::new(),
     };
     cluster = arguments.cluster.connect()?;
-    cluster.restore_topic(&new_topic(&topic), trial.encode().into(), true)?;
+    cluster.restore_topic(&new, trial.encode().into(), true)?;
     // Restore the schemas before the slow copy of the segments, so that no client registers another schema under one of their ids in the meantime.
     let renaming = Renaming {
         from: name,
@@ -139,7 +139,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
         .cluster
         .with_default_timeout(CREATE_TIMEOUT_DEFAULT)
         .connect()?;
-    create(&mut cluster, &topic, &request, &marker, stores.target())?;
+    create(&mut cluster, &new, &request, &marker, stores.target())?;
     // A broker may learn of the topic after the controller. The topic exists even if this fails.
     drop(cluster.created_topic(topic.name.as_str()));
     let outcome = judge(arguments, &topic, &plans);
@@ -157,6 +157,8 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
 struct Target {
     id: ClusterId,
     broker_count: usize,
+    /// What a topic gets now if `default.replication.factor` is unset. Such a topic grows later.
+    growing_factor: Option<i16>,
     url: String,
     endpoint: String,
 }
@@ -180,10 +182,14 @@ impl Target {
                 "the cluster has no remote store: set remote.log.storage.system.enable=true and remote.storage.url on all brokers".into(),
             ));
         }
+        let unset_factor = configs.iter().find(|entry| {
+            entry.name == "default.replication.factor" && entry.source == ConfigSource::Default
+        });
         let id = Key::new(cluster.cluster_id()?).cluster_id();
         Ok(Self {
             id: id.ok_or_else(|| CliError::Input("the cluster's id is not a UUID".into()))?,
             broker_count: brokers.len(),
+            growing_factor: unset_factor.and_then(|entry| entry.value.as_ref()?.parse().ok()),
             url,
             endpoint: value_of("remote.storage.endpoint"),
         })
@@ -210,11 +216,16 @@ impl Target {
         mut topic: TopicDescription,
         name: TopicName,
         arguments: &RestoreArguments,
-    ) -> TopicDescription {
+    ) -> (TopicDescription, NewTopic) {
         let stored_factor = topic.replication_factor;
         let possible_factor =
             stored_factor.min(i16::try_from(self.broker_count).unwrap_or(i16::MAX));
-        if arguments.replication_factor.is_none() && possible_factor < stored_factor {
+        let is_cut = arguments.replication_factor.is_none() && possible_factor < stored_factor;
+        let growing_factor = self
+            .growing_factor
+            .filter(|factor| is_cut && *factor >= possible_factor);
+        let possible_factor = growing_factor.unwrap_or(possible_factor);
+        if is_cut && possible_factor < stored_factor {
             print_notice(&format!(
                 "the replication factor is {possible_factor} instead of {stored_factor}, because the cluster has no more brokers"
             ));
@@ -229,7 +240,11 @@ impl Target {
             topic.configs.set(name, value);
         }
         retention::keep_if_unknown(&mut topic);
-        topic
+        let mut new = new_topic(&topic);
+        if growing_factor.is_some() {
+            new.replication = None;
+        }
+        (topic, new)
     }
 }
 
@@ -293,13 +308,13 @@ fn new_topic(topic: &TopicDescription) -> NewTopic {
 
 fn create(
     cluster: &mut Cluster,
-    topic: &TopicDescription,
+    topic: &NewTopic,
     request: &RestoreRequest,
     marker: &Marker,
     store: &Store,
 ) -> Result<(), CliError> {
     let name = topic.name.as_str();
-    match cluster.restore_topic(&new_topic(topic), request.encode().into(), false) {
+    match cluster.restore_topic(topic, request.encode().into(), false) {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
             match cluster.topic(name) {
                 // The topic has this restore's id, so an earlier request created it and only the response was lost. That is a success.

@@ -50,6 +50,8 @@ impl HostedPartition {
                     bytes_per_s_min,
                     now,
                 );
+                // A producer that a power loss makes unknown could continue after the gap.
+                may_defer &= replica.producers().knows(header.producer_id);
             }
         }
         let has_active = producers.has_active();

@@ -208,6 +208,8 @@ impl Roles {
             .replica_mut()
             .set_only_replica(state.isr.len() == 1 && config.flush_only_replica && !caches_writes);
         if !continues {
+            // The end of the previous epoch has failed its pending acks.
+            partition.on_acks_failed();
             self.groups.on_elected(partition);
             self.transactions.on_elected(partition);
             if is_elected_uncleanly(state) {

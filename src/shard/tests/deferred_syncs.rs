@@ -56,6 +56,41 @@ fn a_producer_that_rests_gets_its_batches_synced_and_loses_its_mark() {
 }
 
 #[test]
+fn the_batch_that_makes_a_producer_known_is_synced_although_it_has_a_mark() {
+    TestShard::run(async |shard| {
+        let log = Fixture::new(shard, Classic, CONFIGS).await;
+        assert!(!syncs_when_busy(&log, 1).await);
+        log.end((2, 0), Abort).await.unwrap();
+        for _ in 0..10 {
+            log.send((2, 0), 3).await.unwrap_err();
+            corelog_io::executor::sleep(Duration::from_millis(400)).await;
+        }
+        assert_eq!(file_count(&log.partition, "-2.loss"), 1);
+        let offset = log.send((2, 0), 0).await.unwrap();
+        assert!(is_synced(&log, offset));
+    });
+}
+
+#[test]
+fn a_batch_whose_ack_fails_at_an_election_is_synced_before_the_next_ack() {
+    TestShard::run(async |shard| {
+        let log = Fixture::new(shard, Classic, CONFIGS).await;
+        assert!(!syncs_when_busy(&log, 1).await);
+        log.shard.add_silent_follower(&log.partition).await;
+        let failed = log.send((1, 0), 7);
+        corelog_io::executor::sleep(Duration::from_millis(100)).await;
+        log.shard
+            .change_partition(&log.partition, |state| {
+                (state.isr, state.leader_epoch) = (vec![TestShard::NODE], LeaderEpoch(1));
+            })
+            .await;
+        assert!(matches!(failed.await, Err(PartitionError::NotLeader)));
+        let offset = log.send((1, 0), 8).await.unwrap();
+        assert!(is_synced(&log, offset - 1));
+    });
+}
+
+#[test]
 fn no_sync_is_deferred_until_every_coordinator_has_confirmed_the_cluster_level() {
     TestShard::run(async |shard| {
         let log = Fixture::new(shard, Classic, CONFIGS).await;

@@ -52,7 +52,7 @@ def test_batches_below_256_kib_use_the_ack_buffer_and_survive_a_kill_and_a_new_s
 ) -> None:
     log_dirs = ",".join(str(folder / f"disk-{number}") for number in range(log_dir_count))
     # Nothing is written because time has passed, so the counts repeat and the kill finds records in the ack buffers.
-    more = configs(f"log.dirs={log_dirs}", "log.flush.interval.ms=600000")
+    more = configs(f"log.dirs={log_dirs}", "log.flush.interval.ms=600000", "log.flush.only.replica=false")
     cluster = start_cluster(1, more, binary=launcher(binary, folder, shard_count))
     topics = {f"t-{records}-{partitions}": (records, partitions) for records in (96, 240) for partitions in (1, 16)}
     for topic, (records, partition_count) in topics.items():

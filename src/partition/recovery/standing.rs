@@ -30,6 +30,10 @@ pub fn is_elected_uncleanly(state: &Partition) -> bool {
     state.unclean_election_epoch() == Some(state.leader_epoch)
 }
 
+pub fn has_had_unclean_election(state: &Partition) -> bool {
+    state.unclean_election_epoch().is_some()
+}
+
 /// The replicas that the partition waits for, while it has no leader or a read-only one.
 pub fn awaited(state: &Partition) -> Vec<NodeId> {
     match state.leader {

@@ -5,7 +5,7 @@ use crate::continuing_producers::FirstBatch;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
-use corelog_metadata::Partition;
+use corelog_partition::recovery::standing;
 use corelog_partition::replica::{KeepsLossMarks, ProducerRefusal};
 use corelog_storage::producers::producer_state::ProducerBatch;
 
@@ -56,7 +56,7 @@ impl Intake {
         let state = image.partition(partition.id());
         (replica.producers()).may_have_forgotten(producer, replica.log().end().offset)
             || replica.loss_marks().iter().any(|mark| !mark.is_deferral())
-            || state.and_then(Partition::unclean_election_epoch).is_some()
+            || state.is_some_and(standing::has_had_unclean_election)
             || (self.continuing).may_continue_deleted(partition.topic(), producer)
     }
 }

@@ -60,6 +60,10 @@ def zero_first_block(path):
     path.write_bytes(whole[:FIRST_BLOCK_POSITION] + bytes(4096) + whole[FIRST_BLOCK_POSITION + 4096 :])
 
 
+def remove_manifest(path):
+    (path.parents[1] / "journal.manifest").unlink()
+
+
 def zero(path):
     path.write_bytes(bytes(path.stat().st_size))
 
@@ -135,7 +139,12 @@ def test_only_the_partitions_of_the_disk_with_the_lost_journal_wait(start_cluste
 
 @pytest.mark.parametrize(
     ("synced", "damage"),
-    [("", remove_all), pytest.param("ab", remove_all, marks=pytest.mark.long), pytest.param("", zero_first_block, marks=pytest.mark.long)],
+    [
+        ("", remove_all),
+        pytest.param("ab", remove_all, marks=pytest.mark.long),
+        pytest.param("", zero_first_block, marks=pytest.mark.long),
+        pytest.param("", remove_manifest, marks=pytest.mark.long),
+    ],
 )
 def test_a_partition_waits_if_all_its_replicas_have_lost_journaled_records(start_cluster, synced, damage):
     cluster = start_cluster(3, SETTINGS)

@@ -49,7 +49,9 @@ def test_a_single_broker_syncs_acks_all_and_commits_but_nothing_else(volume, sta
         assert fetch_commit(consumer, "all").offset == 150
 
 
-@pytest.mark.parametrize(("replicas", "configs"), [((1, 2), []), pytest.param((1, 2, 3), ["min.insync.replicas=1"], marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    ("replicas", "configs"), [((1, 2), []), pytest.param((1, 2, 3), ["min.insync.replicas=1"], marks=pytest.mark.long)]
+)
 def test_a_leader_whose_followers_are_gone_syncs_acks_all(volume, start_cluster, folder, replicas, configs):
     cluster = start_cluster(len(replicas), [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"], controllers=1)
     topic = Replicated(cluster, "t", replicas, configs)

@@ -463,7 +463,10 @@ impl PartitionToOpen {
                 marks.all
             }
         };
-        if matches!(self.open_reason, OpenReason::GivenUp) {
+        if matches!(
+            self.open_reason,
+            OpenReason::GivenUp | OpenReason::UnfinishedCreation
+        ) {
             unbounded_losses::accept(&directory)?;
         }
         // An only replica still has this file if its salvage was not possible.

@@ -52,7 +52,9 @@ pub fn hold_at_start(
             let journal = log_dir.stored_journal();
             // Only the salvage of an only replica skips the offsets of damaged blocks.
             let may_reuse_offsets = if state.is_replicated() {
-                journal.has_lost_blocks(id)
+                // Without the manifest, only such a salvage applies the journal's entries.
+                let lacks_manifest = journal.losses().iter().any(|loss| loss.ring.is_none());
+                journal.has_lost_blocks(id) || lacks_manifest && journal.has_entries(id)
             } else {
                 journal.has_unbounded_loss(id)
             };

@@ -159,7 +159,7 @@ impl ProducerMemory {
                 topic = %partition.topic(),
                 partition = %partition.id().partition,
                 producers = partition.replica().producers().len(),
-                "the memory for idempotent producers is full: new ones wait until others have been idle for 10 minutes; reuse producers"
+                "the memory for idempotent producers is full: new ones wait until others have been idle for 10 minutes; reuse producers, or give the broker more memory"
             );
         }
         has_room

@@ -14,7 +14,8 @@ WINDOW_COUNT, STEPS_PER_WINDOW = 5, 40
 @pytest.mark.alone
 def test_a_keyed_request_with_four_consumers_wakes_32_shards_at_most_50_times(start_cluster, optimized_binary, folder):
     launcher = large_machine.launcher(optimized_binary, folder, [large_machine.cpu_count_for(SHARD_COUNT)])
-    cluster = start_cluster(1, large_machine.CONFIGS, binary=launcher)
+    # As on a replicated topic, no ack waits for the disk.
+    cluster = start_cluster(1, [*large_machine.CONFIGS, "log.flush.only.replica=false"], binary=launcher)
     assert cluster.metric(1, "shards") == SHARD_COUNT
     large_machine.create_topic(cluster, TOPIC, keyed_steps.PARTITION_COUNT)
     with keyed_steps.connected(cluster, TOPIC) as steps:

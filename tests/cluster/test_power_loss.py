@@ -183,7 +183,8 @@ def test_a_share_group_gets_the_new_records_after_a_remount(volume, start_cluste
 @pytest.mark.long
 def test_zeros_in_synced_records_after_the_last_checkpoint_are_damage(volume, start_cluster):
     cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data", "log.ack.buffer.bytes=0"])
-    Replicated(cluster, "t", (1,))
+    # Batches of this size bypass the journal only if their acks need no sync.
+    Replicated(cluster, "t", (1,), ["flush.only.replica=false"])
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     for _ in range(5):
         producer.produce("t", b"x" * 100_000)
@@ -317,7 +318,9 @@ def test_a_follower_that_has_copied_a_damaged_log_fails_the_commit_as_leader(sta
     time.sleep(SYNCED_S)
     cluster.script("kill", 3)
     overwrite_debit(cluster.path(3, "data"))
-    restart(cluster, 3, 2)
+    restart(cluster, 3)
+    elect_unclean(debit, 3)
+    restart(cluster, 2)
     debit.await_isr(2, 3)
     await_preferred_leader(debit, 2)
     expect_refusal(producer)

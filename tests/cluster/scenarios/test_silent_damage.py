@@ -125,6 +125,11 @@ def damage_the_last_replica(binary: str, folder: pathlib.Path, name: str) -> Non
         damage_newest_journal_block(cluster, name)
         for node in (1, 2):
             cluster.script("restart", node)
+        # If broker 1 notices its loss, neither replica is known to be complete, and the operator decides.
+        log = cluster.path(2, "broker.log")
+        until("the brokers have decided", lambda: p0.state(2).isr == {1, 2} or "run an unclean election" in log.read_text())
+        if p0.state(2).leader == -1:
+            run(binary, "cluster", "elect", "t", 0, "--unclean", "-b", cluster.clients[2])
         expect_all_records(p0, (1, 2), 3)
 
 

@@ -168,7 +168,6 @@ impl Writer {
     /// Puts a batch at the end of the active segment.
     fn take(&mut self, bytes: Vec<u8>, check: bool) {
         let header = RecordBatchHeader::parse(&bytes).unwrap();
-        let log_end_offset = self.log_end_offset();
         let segment = self.segments.last_mut().unwrap();
         let position = segment.bytes.len();
         segment.bytes.extend_from_slice(&bytes);

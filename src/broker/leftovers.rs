@@ -11,6 +11,7 @@ use super::{recovery, unknown_logs};
 use corelog_base::model::{NodeId, TopicId, TopicPartition};
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
+use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs, parallel};
 use corelog_metadata::{MetadataImage, Partition};
@@ -206,6 +207,7 @@ impl Leftover {
             partition: name.partition,
         };
         Ok(match image.topic_by_id(topic) {
+            None if is_assigned && Planted::DirectoryTakenOver.is_here() => Self::None,
             None if deletions.while_down.contains(&topic) => Self::DeletedWhileDown(id),
             None if deletions.recorded.contains(&topic) => Self::Stray,
             None => Self::Unknown(id),

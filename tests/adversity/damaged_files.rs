@@ -26,8 +26,15 @@ fn value(number: i64) -> Vec<u8> {
 
 /// A broker that wrote several segments of topic `t`.
 fn start_with_batches(data: &Path) -> Broker {
-    // After a kill, the ack buffer would have a second copy of the newest batches.
-    let broker = Broker::start(data, &[SEGMENT_BYTES, "log.ack.buffer.bytes=0"]);
+    // After a kill, the ack buffer or the journal would have a second copy of the newest batches.
+    let broker = Broker::start(
+        data,
+        &[
+            SEGMENT_BYTES,
+            "log.ack.buffer.bytes=0",
+            "log.flush.only.replica=false",
+        ],
+    );
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
     for number in 0..BATCHES {

@@ -190,6 +190,7 @@ async fn settings(
 }
 
 /// Checks the indexes: lookups of some offsets and of one record's timestamp must match the log.
+/// Returns the offsets that a lookup has missed, each with its violation.
 async fn look_up(
     load: &Load,
     client: &mut Client,
@@ -197,40 +198,36 @@ async fn look_up(
     place: Place,
     start: i64,
     records: &[ReadRecord],
-) -> Result<(), Lost> {
+) -> Result<Vec<(i64, String)>, Lost> {
+    let mut missed = Vec::new();
     if records.is_empty() {
-        return Ok(());
+        return Ok(missed);
     }
     for _ in 0..2 {
-        let wanted = &records[load.one_of(records.len())];
-        let fetched = fetch(client, place, wanted.offset, Duration::ZERO, 1).await?;
-        let found = fetched.records.iter().find(|it| it.offset >= wanted.offset);
-        if fetched.error_code == 0 && found.map(|it| it.offset) != Some(wanted.offset) {
-            load.with(|it| {
-                it.violation(format!(
-                    "a fetch from {} of {name} {place:?} begins with {found:?}",
-                    wanted.offset
-                ));
-            });
+        let wanted = records[load.one_of(records.len())].offset;
+        let fetched = fetch(client, place, wanted, Duration::ZERO, 1).await?;
+        let found = fetched.records.iter().find(|it| it.offset >= wanted);
+        if fetched.error_code == 0 && found.map(|it| it.offset) != Some(wanted) {
+            missed.push((
+                wanted,
+                format!("a fetch from {wanted} of {name} {place:?} begins with {found:?}"),
+            ));
         }
     }
     let timestamp = records[load.one_of(records.len())].timestamp;
     let due = records.iter().find(|it| it.timestamp >= timestamp);
+    let due = due.expect("a record has this timestamp").offset;
     let found = offset_at(client, name, place.partition, timestamp).await?;
     // Retention may have deleted the record meanwhile.
-    let (start_now, _) = match ends(client, name, place.partition).await? {
-        Ok(ends) => ends,
-        Err(_) => return Ok(()),
+    let Ok((start_now, _)) = ends(client, name, place.partition).await? else {
+        return Ok(missed);
     };
-    let due = due.map(|it| it.offset);
-    if start_now == start && found.is_ok_and(|found| Some(found) != due) {
-        load.with(|it| {
-            it.violation(format!(
-                "the first record of {name} {place:?} from {timestamp} on is at {due:?}, and {found:?} is found"
-            ));
-        });
+    if start_now == start && found.is_ok_and(|found| found != due) {
+        missed.push((due, format!(
+            "the first record of {name} {place:?} from {timestamp} on is at {due}, and {found:?} is found"
+        )));
     }
-    Ok(())
+    Ok(missed)
 }
 
 /// Checks that the broker's state for each idempotent producer matches that producer's last record in the log.
@@ -277,7 +274,7 @@ async fn partition(
     place: Place,
     ending: Option<Ending>,
 ) -> Result<(), Lost> {
-    let mut refusal = 0;
+    let (mut refusal, mut missed) = (0, Vec::new());
     'again: for _ in 0..100 {
         let (mut start, end) = match ends(client, name, place.partition).await? {
             Ok(ends) => ends,
@@ -318,7 +315,18 @@ async fn partition(
             records.retain(|it| it.offset >= start_now);
             start = start_now;
         }
-        look_up(load, client, name, place, start, &records).await?;
+        // Compaction may remove a record before its lookup, so a miss counts if the next read has it too.
+        if missed.is_empty() {
+            missed = look_up(load, client, name, place, start, &records).await?;
+            if !missed.is_empty() {
+                continue;
+            }
+        }
+        for (offset, violation) in missed {
+            if records.iter().any(|record| record.offset == offset) {
+                load.with(|it| it.violation(violation));
+            }
+        }
         producers(load, client, name, place, start, &records).await?;
         let now = load.now();
         load.with(|it| it.inspect(now, ending, place, (start, end), &records));

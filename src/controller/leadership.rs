@@ -15,6 +15,7 @@ use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
 use corelog_metadata::{
     BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, QuorumRole, Registration,
 };
@@ -135,6 +136,15 @@ impl Leadership {
         self.proposals.drop_stale(image.version(), |node| {
             image.nodes().fault(node) == Some(BrokerFault::DiskHangs)
         });
+        // Requests name topics. A broker that has not applied a deletion would take an offset commit
+        // or a batch that is meant for the new topic of that name, and delete it with the old one.
+        let is_any_behind = (image.nodes().brokers())
+            .any(|broker| !broker.is_fenced && !quorum.has_applied_deletions(broker.directory));
+        if is_any_behind && !Planted::CreatedBeforeDeletionIsKnown.is_here() {
+            self.proposals.drop_where(|_, proposal| {
+                Change::decode(&proposal.change).is_ok_and(|change| change.creates_topic())
+            });
+        }
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
             match quorum.append(change) {
                 Ok(()) => break,

@@ -55,9 +55,12 @@ impl Proposals {
     /// Drops the proposals that are based on an image other than `version` and whose node cannot send a new one, as when its disk hangs. They would
     /// hold up the queue.
     pub fn drop_stale(&mut self, version: ImageVersion, cannot_replan: impl Fn(NodeId) -> bool) {
-        let is_dropped = |(node, proposal): &(NodeId, Proposal)| {
-            proposal.based_on != version && cannot_replan(*node)
-        };
+        self.drop_where(|node, proposal| proposal.based_on != version && cannot_replan(node));
+    }
+
+    /// A node resends a dropped proposal, which then joins the end of the queue.
+    pub fn drop_where(&mut self, is_dropped: impl Fn(NodeId, &Proposal) -> bool) {
+        let is_dropped = |(node, proposal): &(NodeId, Proposal)| is_dropped(*node, proposal);
         if self.queue.front().is_some_and(is_dropped) {
             self.turn_ends_at = None;
         }

@@ -225,8 +225,7 @@ fn name_of(planted: Planted) -> String {
 
 /// Few seeds expose a header that a truncation has left unsynced, so the writer's crash test plants that fault instead.
 pub fn all_planted() -> Vec<Planted> {
-    let released = Planted::ALL.into_iter().chain(Planted::LATER);
-    let all = released.chain(corelog_io::planted::NEWEST.iter().copied());
+    let all = Planted::ALL.iter().copied();
     all.filter(|it| *it != Planted::AckBufferNotVoided)
         .collect()
 }

@@ -337,6 +337,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::RemovedReplicaNotRevoked
         | Planted::RestartedReplicaTrusted
         | Planted::RestoredReplicaContinues
+        | Planted::CreatedBeforeDeletionIsKnown
         | Planted::PowerLostStaysElectable => Kind::Copies,
         Planted::AbortedRecordRead
         | Planted::ReadBeyondLastStableOffset
@@ -418,6 +419,9 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
         Planted::HungDiskKeepsLeading => (3, &["a broker whose disk hangs leaves"]),
         Planted::TimedOutGroupWriteDropped => (18, &["a settled offset has changed"]),
+        Planted::CreatedBeforeDeletionIsKnown => {
+            (0, &["of a recreated topic has become", "of a deleted one"])
+        }
         Planted::AckBufferIgnored => (11, LOSS),
         Planted::AckBufferFreedEarly => (11, LOSS),
         Planted::AckBufferNotVoided => (0, &["valid journal entries overlap"]),

@@ -57,6 +57,14 @@ impl Change {
         .concat()
     }
 
+    pub fn creates_topic(&self) -> bool {
+        (self.records.iter()).any(|record| matches!(record, MetadataRecord::TopicCreated { .. }))
+    }
+
+    pub fn deletes_topic(&self) -> bool {
+        (self.records.iter()).any(|record| matches!(record, MetadataRecord::TopicDeleted { .. }))
+    }
+
     /// Empty input decodes to an empty change.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadChange> {
         let Some((version, rest)) = bytes.split_first() else {

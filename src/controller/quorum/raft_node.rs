@@ -4,6 +4,7 @@
 //! - A vote or an append is answered only after it is saved. One save is in flight at a time, and later changes are batched into the next.
 //! - Heartbeats and their responses do not wait for a save, so a disk that is busy with partition data does not cause an election.
 //! - An entry is applied only after it is saved *as committed*. So after a restart, a node's metadata is never older than what it has acted on.
+//! - A response to the leader carries the applied index as its commit index, so the leader knows what each node acts on.
 //! - A saved term never decreases, and a saved vote never changes within its term.
 //! - Raft's voters and learners are those of the applied image, unless a newer snapshot waits to be saved.
 
@@ -71,6 +72,8 @@ pub struct Quorum {
     campaign_count: u64,
     awaits_votes_until_tick: u64,
     snapshots: SnapshotTransfers,
+    /// No entry after this one has deleted a topic.
+    last_deletion: ImageVersion,
     events: Vec<QuorumEvent>,
 }
 
@@ -99,6 +102,7 @@ impl Quorum {
             ..raft::Config::default()
         };
         let silence = slog::Logger::root(slog::Discard, slog::o!());
+        let last_deletion = image.version();
         let node = RawNode::new(&config, Store::new(saved, image), &silence)
             .expect("the configs and members were validated");
         Self {
@@ -112,6 +116,7 @@ impl Quorum {
             campaign_count: 0,
             awaits_votes_until_tick: 0,
             snapshots: SnapshotTransfers::default(),
+            last_deletion,
             events: Vec::new(),
         }
     }
@@ -170,6 +175,14 @@ impl Quorum {
             .prs()
             .get(member.raft_id())
             .map_or(0, |it| it.matched)
+    }
+
+    /// Whether `member` has applied every deletion of a topic. Only meaningful on the leader.
+    pub fn has_applied_deletions(&self, member: DirectoryId) -> bool {
+        let raft = &self.node.raft;
+        let progress = raft.prs().get(member.raft_id());
+        member.raft_id() == raft.id
+            || progress.is_some_and(|progress| progress.committed_index >= self.last_deletion.0)
     }
 
     /// Appends an encoded metadata change. Panics unless `may_append` is true. Every change enters the Raft log through here, so this is where
@@ -312,9 +325,9 @@ impl Quorum {
         }
         self.saved = after.state;
         self.node.on_persist_ready(after.number);
-        self.send(after.messages);
         let unfollowable = |index| move |reason| ControllerError::Unfollowable { index, reason };
         if let Some(snapshot) = after.snapshot {
+            self.last_deletion = ImageVersion(snapshot.index);
             self.follow(
                 image_of(&snapshot).map_err(unfollowable(snapshot.index))?,
                 None,
@@ -323,6 +336,7 @@ impl Quorum {
         for entry in after.committed {
             self.apply(&entry).map_err(unfollowable(entry.index))?;
         }
+        self.send(after.messages);
         let compactable_index = self.snapshots.compactable_index(snapshot_index);
         self.node.mut_store().compact(compactable_index);
         if Planted::CommitWithoutMajority.is_here() && self.leads() {
@@ -456,7 +470,13 @@ impl Quorum {
     }
 
     fn send(&mut self, messages: Vec<Message>) {
-        for message in messages {
+        for mut message in messages {
+            if matches!(
+                message.msg_type,
+                MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
+            ) {
+                message.commit = message.commit.min(self.image().version().0);
+            }
             self.snapshots.on_sent(&message);
             self.events
                 .push(QuorumEvent::Send(wire::from_raft(&message)));
@@ -468,6 +488,9 @@ impl Quorum {
         let mut image = self.image().apply(&change.records)?;
         if Planted::DeltaAppliedTwice.is_here() && !self.leads() {
             image = image.apply(&change.records).unwrap_or(image);
+        }
+        if change.deletes_topic() {
+            self.last_deletion = ImageVersion(entry.index);
         }
         self.follow(image.at_version(ImageVersion(entry.index)), Some(change.id));
         Ok(())

@@ -42,6 +42,8 @@ pub enum Planted {
     TruncationKeepsProducers,
     /// One shard creates a topic while another shard still has the deleted topic of that name.
     NameReusedEarly,
+    /// The controller creates a topic while a broker still has the deleted topic of that name.
+    CreatedBeforeDeletionIsKnown,
     /// A replica directory that was never created is treated as lost.
     UncreatedReplicaCountsAsLost,
     /// Clients learn of a new partition leader only after the broker has created the directories for earlier metadata changes.
@@ -194,35 +196,8 @@ pub enum Planted {
     UnwrittenDeadLetterFinished,
 }
 
-/// The bugs that are in neither `Planted::ALL` nor `Planted::LATER`, whose lengths are public API.
-pub const NEWEST: &[Planted] = &[
-    Planted::MissingLogRecreated,
-    Planted::OutdatedMarkerTrusted,
-    Planted::CommitWithoutSync,
-    Planted::LostBatchesCommitted,
-    Planted::PromotionWithoutSync,
-    Planted::CopiedProducersKept,
-    Planted::UnwrittenDeadLetterFinished,
-];
-
 impl Planted {
-    /// The bugs that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.
-    #[doc(hidden)]
-    pub const LATER: [Self; 11] = [
-        Self::AckBufferIgnored,
-        Self::AckBufferFreedEarly,
-        Self::AckBufferNotVoided,
-        Self::RestoredReplicaContinues,
-        Self::MovedReplicaNotRevoked,
-        Self::MovedCopyUnsynced,
-        Self::StaleDiskTrusted,
-        Self::MissingDiskFormatted,
-        Self::AcceptanceNotStored,
-        Self::LockedRecordFinished,
-        Self::LockExpiresEarly,
-    ];
-
-    pub const ALL: [Self; 76] = [
+    pub const ALL: &[Self] = &[
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -242,6 +217,7 @@ impl Planted {
         Self::CommitBeforeWrite,
         Self::TruncationKeepsProducers,
         Self::NameReusedEarly,
+        Self::CreatedBeforeDeletionIsKnown,
         Self::UncreatedReplicaCountsAsLost,
         Self::MetadataAfterDirectories,
         Self::MetadataBeforeElection,
@@ -299,6 +275,24 @@ impl Planted {
         Self::SweepKeepsGarbage,
         Self::AssignedBeforeRevoked,
         Self::RevokedPartitionNotAssigned,
+        Self::AckBufferIgnored,
+        Self::AckBufferFreedEarly,
+        Self::AckBufferNotVoided,
+        Self::RestoredReplicaContinues,
+        Self::MovedReplicaNotRevoked,
+        Self::MovedCopyUnsynced,
+        Self::StaleDiskTrusted,
+        Self::MissingDiskFormatted,
+        Self::AcceptanceNotStored,
+        Self::LockedRecordFinished,
+        Self::LockExpiresEarly,
+        Self::MissingLogRecreated,
+        Self::OutdatedMarkerTrusted,
+        Self::CommitWithoutSync,
+        Self::LostBatchesCommitted,
+        Self::PromotionWithoutSync,
+        Self::CopiedProducersKept,
+        Self::UnwrittenDeadLetterFinished,
     ];
 
     /// Whether this bug is enabled in the current simulation.

@@ -76,3 +76,27 @@ def test_an_offset_of_a_recreated_topic_survives_a_move_to_a_broker_that_is_crea
         Replicated(cluster, "later", replicas=[successor])
         commit(cluster, successor, "g", "later", 0)
         assert committed(cluster, others, "g", "x") == 42
+
+
+def test_a_coordinator_that_missed_a_deletion_loses_no_commit_for_the_recreated_topic(binary, folder):
+    with LocalCluster(binary, folder, 3, [*SETTINGS[:2], "broker.session.timeout.ms=3000"], controllers=1) as cluster:
+        coordinator = await_coordinator(cluster)
+        others = [node for node in cluster.clients if node != coordinator]
+        Replicated(cluster, "x", replicas=others)
+        commit(cluster, coordinator, "g", "x", 7)
+
+        with Wire(cluster.clients[coordinator]) as committing, Wire(cluster.clients[others[0]]) as admin:
+            cluster.freeze(coordinator)
+            try:
+                assert admin.ask(DELETE_TOPICS, 1, array([string("x")]) + int32(30_000)).content.endswith(int16(NONE))
+                topic = string("x") + int32(-1) + int16(-1) + array([int32(0) + array(map(int32, others))]) + array([])
+                assert admin.ask(CREATE_TOPICS, 2, array([topic]) + int32(30_000) + b"\0").content.endswith(int16(NONE) + string(None))
+                group_wire.send_commit(committing, "g", {"x": [(0, 42, -1, "")]})
+            finally:
+                os.kill(cluster.pids[coordinator], signal.SIGCONT)
+            is_acknowledged = group_wire.receive_commit(committing) == {("x", 0): NONE}
+
+        # Once a commit for a later topic is acknowledged, the coordinator has applied the deletion.
+        Replicated(cluster, "later", replicas=others)
+        commit(cluster, await_coordinator(cluster), "g", "later", 0)
+        assert committed(cluster, list(cluster.clients), "g", "x") in ({42} if is_acknowledged else {42, -1})

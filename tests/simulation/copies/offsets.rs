@@ -205,14 +205,13 @@ impl Recreation {
             let request = DeleteTopicsRequest::default().with_topics(vec![topic]);
             self.load.any_broker().ask(6, &request).await?;
         }
-        // Create the topic through the coordinator. A commit has only the topic's name, and a broker that has not seen the deletion would apply it to
-        // the old topic.
         let topic = CreatableTopic::default()
             .with_name(topic_name(RECREATED))
             .with_num_partitions(1)
             .with_replication_factor(-1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        if connection.ask(7, &request).await?.topics[0].error_code != 0 {
+        let created = self.load.any_broker().ask(7, &request).await?;
+        if created.topics[0].error_code != 0 {
             return None;
         }
         let found = self.place.fetch(&mut connection).await?;

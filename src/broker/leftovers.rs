@@ -14,7 +14,7 @@ use corelog_io::file_error::FileError;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs, parallel};
-use corelog_metadata::{MetadataImage, Partition};
+use corelog_metadata::{ClusterLevel, MetadataImage, Partition};
 use corelog_storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
@@ -31,22 +31,41 @@ const START_ROOM_BYTES: u64 = 4 << 30;
 /// It also frees this part of the disk, so that a restart brings a full disk below its high watermark.
 const START_ROOM_PART: u64 = 8;
 
+/// The topics that the node's own metadata log had at this start.
+#[derive(Default)]
+pub struct StoredTopics {
+    ids: Vec<TopicId>,
+    /// Whether the cluster has recorded each deletion since that log was written.
+    are_deletions_recorded: bool,
+}
+
+impl StoredTopics {
+    pub fn of(stored: &MetadataImage) -> Self {
+        Self {
+            ids: stored.topics().map(|topic| topic.id).collect(),
+            are_deletions_recorded: stored.level() >= ClusterLevel::SafeDefaults,
+        }
+    }
+}
+
 /// The evidence of deleted topics.
 pub struct Deletions {
-    /// The topics that the node's own metadata log had at this start, and that the cluster no longer
-    /// has. This needs no cluster level, and has no limit.
+    /// The stored topics that the cluster has deleted. Where it keeps no record of deletions, their
+    /// absence has to do, although restored controllers can lack a topic too.
     while_down: BTreeSet<TopicId>,
     recorded: BTreeSet<TopicId>,
 }
 
 impl Deletions {
-    pub fn new(stored_topics: &[TopicId], image: &MetadataImage) -> Self {
-        let stored = stored_topics.iter().copied();
+    pub fn new(stored: &StoredTopics, image: &MetadataImage) -> Self {
+        let recorded: BTreeSet<_> = image.deleted_topics().collect();
+        let is_deleted = |id: &TopicId| {
+            recorded.contains(id)
+                || !stored.are_deletions_recorded && image.topic_by_id(*id).is_none()
+        };
         Self {
-            while_down: stored
-                .filter(|id| image.topic_by_id(*id).is_none())
-                .collect(),
-            recorded: image.deleted_topics().collect(),
+            while_down: stored.ids.iter().copied().filter(is_deleted).collect(),
+            recorded,
         }
     }
 }
@@ -273,6 +292,28 @@ fn was_reassigned(path: &Path, state: &Partition) -> Result<bool, FileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord};
+
+    #[test]
+    fn a_stored_topic_that_restored_controllers_lack_does_not_count_as_deleted() {
+        let level = NodeRecord::FeatureLevelFinalized(ClusterLevel::SafeDefaults.number());
+        let empty = MetadataImage::new(ClusterId::from_bits(1));
+        let backup = empty.apply(&[level.into()]).unwrap();
+        let created = MetadataRecord::TopicCreated {
+            topic_id: 7,
+            name: "t".into(),
+            partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
+            settings: Vec::new(),
+        };
+        let own = backup.apply(&[created]).unwrap();
+        let deleted = own.apply(&[MetadataRecord::TopicDeleted { topic_id: 7 }]);
+        let count = |cluster| {
+            Deletions::new(&StoredTopics::of(&own), cluster)
+                .while_down
+                .len()
+        };
+        assert_eq!([count(&backup), count(&deleted.unwrap())], [0, 1]);
+    }
 
     #[test]
     fn a_start_removes_small_deleted_replicas_and_large_ones_only_to_make_room() {

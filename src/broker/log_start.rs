@@ -8,7 +8,7 @@ use super::node::NodeParts;
 use super::recovery::{self, Progress, RecoveredAll};
 use super::{StartError, journal_start, leftovers, unknown_logs};
 use corelog_base::config::BrokerConfig;
-use corelog_base::model::{TopicId, TopicPartition};
+use corelog_base::model::TopicPartition;
 use corelog_io::clock::Clock;
 use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
@@ -39,7 +39,7 @@ pub struct LogStart<'a> {
     pub config: &'a BrokerConfig,
     pub image: &'a MetadataImage,
     /// The topics in the node's own metadata log before it joined its cluster.
-    pub stored_topics: &'a [TopicId],
+    pub stored_topics: &'a leftovers::StoredTopics,
     /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     pub has_table: bool,
     pub clock: &'a Clock,

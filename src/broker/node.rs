@@ -11,7 +11,7 @@ use corelog_api::fetch_session_cache::SessionSlots;
 use corelog_base::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
-use corelog_base::model::{BrokerEpoch, ShardId, TopicId};
+use corelog_base::model::{BrokerEpoch, ShardId};
 use corelog_controller::{
     ClusterWatch, Controller, ControllerCommand, ControllerError, DataDirectoryError, MetadataLog,
     ScramChange, write_meta_properties,
@@ -38,6 +38,7 @@ use corelog_tiering::Store;
 
 use super::clock_file::ClockFile;
 use super::controller_executor::{ControllerExecutor, ControllerInputs};
+use super::leftovers::StoredTopics;
 use super::log_start::LogStart;
 use super::node_lifecycle::{NodeLifecycle, Service, StartedShards};
 use super::recovery::{Progress, RecoveredAll};
@@ -80,7 +81,7 @@ pub struct JoiningNode {
     /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     has_table: bool,
     /// The topics in the node's own metadata log before it joined.
-    stored_topics: Vec<TopicId>,
+    stored_topics: StoredTopics,
     /// The controller and the shards must share one monotonic clock, because they exchange times on it: the expiry of the broker's lease (the
     /// period in which the broker cannot be fenced).
     clock: Clock,
@@ -136,8 +137,7 @@ impl JoiningNode {
             marked.map_err(|error| ControllerError::from(DataDirectoryError::from(error)))?;
         }
         let has_table = log.has_several_directories();
-        let topics = image.iter().flat_map(MetadataImage::topics);
-        let stored_topics = topics.map(|topic| topic.id).collect();
+        let stored_topics = image.as_ref().map(StoredTopics::of).unwrap_or_default();
         let (state, boot_id) = (log.saved().state, page_cache::id(&parts.config.log_dir));
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
@@ -341,7 +341,7 @@ impl Node {
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
         connection_rules: &ConnectionRules,
-        (clock, budgets, has_table, stored_topics): (Clock, SharedBudgets, bool, &[TopicId]),
+        (clock, budgets, has_table, stored_topics): (Clock, SharedBudgets, bool, &StoredTopics),
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();

@@ -46,7 +46,7 @@ class LocalCluster:
             assert count <= 9 and not controllers
             self.plaintext, login = (f"127.0.0.1:{port // 10}{{id}}" for port in reserve(20, alignment=10)[::10])
             self.sasl_bootstrap = ",".join(login.format(id=node) for node in range(1, count + 1))
-            settings = [f"listeners=PLAINTEXT://{self.plaintext},SASL_PLAINTEXT://{login}", *settings]
+            settings = [f"listeners=PLAINTEXT://{self.plaintext},SASL_PLAINTEXT://{login}", "peer.security.protocol=PLAINTEXT", *settings]
         layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks, *flags]
         self.script("start", count, "--binary", binary, *layout, *(f"--set={it}" for it in settings))
 

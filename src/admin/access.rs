@@ -8,6 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use prometheus_client::metrics::counter::Counter;
 
+use super::console;
 use super::readiness::{Phase, Readiness};
 use super::viewer::Viewer;
 use corelog_base::config::{AuthorizerConfig, BrokerConfig};
@@ -16,7 +17,6 @@ use corelog_controller::ClusterWatch;
 use corelog_http::connection_limit::Peer;
 use corelog_http::host_check::HostCheck;
 use corelog_http::login::{CHALLENGE, LoginError, Logins};
-use corelog_metadata::authorizer::{Operation, Resource};
 
 /// The warning for a listener that other machines can reach, if it lacks TLS or a login.
 pub(super) fn exposure(has_tls: bool, needs_login: bool) -> Option<&'static str> {
@@ -34,20 +34,34 @@ pub(super) fn exposure(has_tls: bool, needs_login: bool) -> Option<&'static str>
 
 pub(super) struct Access {
     logins: Logins,
-    /// Checks each request's Host header. Set only for a loopback listener that needs no login.
+    /// Checks each request's Host header. Set only for a listener that needs no login.
     host_check: Option<HostCheck>,
+    /// Set on a node that is only a controller and lacks `admin.security.protocol`.
+    undecided: Option<Undecided>,
     authorizer: Arc<AuthorizerConfig>,
     cluster: ClusterWatch,
     readiness: Arc<Readiness>,
     pub(super) refusals: Counter,
 }
 
+/// A listener with no client listener to inherit from. It is closed if the cluster is secured.
+struct Undecided {
+    has_security_configs: bool,
+}
+
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum Refusal {
     #[error(
-        "This listener is on loopback and has no login, so the Host header must name localhost, a loopback address or this node."
+        "This listener has no login, so the Host header must name this node. To accept another name, set admin.allowed.hosts=NAME."
     )]
     ForeignHost,
+    #[error("This page needs HTTPS. Use https:// in its address.")]
+    NoTls,
+    #[error(
+        "This controller of a secured cluster has no client listener whose logins it could use. Set admin.security.protocol=SASL_SSL, or \
+         admin.security.protocol=PLAINTEXT to open it."
+    )]
+    Undecided,
     #[error("This page needs a login.")]
     NoLogin,
     #[error("This page needs a client certificate.")]
@@ -84,9 +98,16 @@ impl Access {
         cluster: ClusterWatch,
         readiness: Arc<Readiness>,
     ) -> Self {
+        let mut hosts =
+            HostCheck::new(config, &config.admin_listener).with_names(config.admin_allowed_hosts());
+        if !is_on_loopback {
+            hosts = hosts.on_network(config);
+        }
         Self {
-            host_check: (is_on_loopback && !logins.are_needed())
-                .then(|| HostCheck::new(config, &config.admin_listener)),
+            host_check: (!logins.are_needed()).then_some(hosts),
+            undecided: config.is_admin_security_undecided().then(|| Undecided {
+                has_security_configs: config.belongs_to_secured_cluster(),
+            }),
             logins,
             authorizer: Arc::new(config.authorizer.clone()),
             cluster,
@@ -111,15 +132,13 @@ impl Access {
             config: self.authorizer.clone(),
             image: view.map(|view| view.image.clone()),
         };
-        if is_probe(path) {
+        if is_probe(path) || path == console::STYLE_PATH {
             return Ok(viewer);
         }
-        let principal = match self
-            .logins
-            .identify(peer, header, viewer.image.clone())
-            .await
-        {
-            Err(LoginError::NoLogin | LoginError::NoCertificate) if path == "/can-stop" => {
+        let principal = match self.identify(peer, header, &viewer).await {
+            Err(
+                Refusal::NoLogin | Refusal::NoCertificate | Refusal::NoTls | Refusal::Undecided,
+            ) if path == "/can-stop" => {
                 return Ok(viewer);
             }
             identified => identified?,
@@ -127,13 +146,50 @@ impl Access {
         viewer.principal = Some(principal.clone());
         // `/metrics` needs no ACL on a listener without logins, because its scrapers have no identity that an ACL could name.
         let is_open = path == "/can-stop" || (path == "/metrics" && !self.logins.are_needed());
-        if is_open || viewer.may(Operation::Describe, Resource::Cluster) {
+        if is_open || viewer.sees_cluster() {
             Ok(viewer)
         } else if viewer.image.is_none() {
             Err(Refusal::Starting)
+        } else if viewer.user().is_some() && path != "/metrics" {
+            // Each page of the console shows only what this user may describe.
+            Ok(viewer)
         } else {
             Err(Refusal::Denied(principal))
         }
+    }
+
+    async fn identify(
+        &self,
+        peer: &Peer,
+        header: Option<HeaderValue>,
+        viewer: &Viewer,
+    ) -> Result<Principal, Refusal> {
+        if peer.has_skipped_tls() {
+            return Err(Refusal::NoTls);
+        }
+        let has_users = || {
+            self.cluster
+                .view()
+                .is_some_and(|view| view.image.has_had_scram_credential())
+        };
+        if (self.undecided.as_ref()).is_some_and(|node| node.has_security_configs || has_users()) {
+            return Err(Refusal::Undecided);
+        }
+        Ok(self
+            .logins
+            .identify(peer, header, viewer.image.clone())
+            .await?)
+    }
+}
+
+/// Whether a person reads the response, and so gets an error as a page.
+fn wants_page(request: &Request) -> bool {
+    let accepted = request.headers().get(header::ACCEPT);
+    match request.uri().path() {
+        "/metrics" | "/can-stop" => {
+            accepted.is_some_and(|types| types.as_bytes().starts_with(b"text/html"))
+        }
+        path => !path.starts_with("/api/"),
     }
 }
 
@@ -166,7 +222,11 @@ pub(super) async fn guard(
     };
     let status = match &refusal {
         Refusal::NoLogin | Refusal::FailedLogin => StatusCode::UNAUTHORIZED,
-        Refusal::ForeignHost | Refusal::NoCertificate | Refusal::Denied(_) => StatusCode::FORBIDDEN,
+        Refusal::ForeignHost
+        | Refusal::NoTls
+        | Refusal::Undecided
+        | Refusal::NoCertificate
+        | Refusal::Denied(_) => StatusCode::FORBIDDEN,
         Refusal::Starting | Refusal::Busy => StatusCode::SERVICE_UNAVAILABLE,
     };
     if let Refusal::Denied(principal) = &refusal {
@@ -175,8 +235,18 @@ pub(super) async fn guard(
     if matches!(refusal, Refusal::FailedLogin | Refusal::Denied(_)) {
         access.refusals.inc();
     }
-    let body = format!("{}\n", serde_json::json!({"error": refusal.to_string()}));
-    let mut response = (status, [(header::CONTENT_TYPE, "application/json")], body).into_response();
+    let mut response = if wants_page(&request) {
+        let user = match &refusal {
+            Refusal::Denied(principal) => {
+                Some(principal).filter(|principal| **principal != Principal::anonymous())
+            }
+            _ => None,
+        };
+        console::refusal_page(status, &refusal.to_string(), user)
+    } else {
+        let body = format!("{}\n", serde_json::json!({"error": refusal.to_string()}));
+        (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    };
     if status == StatusCode::UNAUTHORIZED {
         let challenge = HeaderValue::from_static(CHALLENGE);
         response

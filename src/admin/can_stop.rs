@@ -8,7 +8,7 @@ use super::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::ClusterView;
 use corelog_io::pod;
-use corelog_metadata::health::{self, NodeFault, ProblemKind};
+use corelog_metadata::health::{self, NodeFault, Problem, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(
@@ -30,11 +30,12 @@ pub(super) fn respond(
     };
     let mut report = health::can_stop(&cluster, faults, config.node_id, &allowed);
     health::allow_for_own_fault(config.node_id, faults, &mut report.problems);
-    // Hide the brokers' addresses in the suggested commands from a caller that has not logged in.
-    let shown = view.filter(|_| viewer.principal.is_some());
-    health::add_connection_flags(&connection_flags(shown, config), &mut report.problems);
+    health::add_connection_flags(&connection_flags(view, config), &mut report.problems);
     if let Some(brokers) = pod::stateful_set() {
         health::advise_kubectl(&brokers.namespace, &brokers.name, &mut report.problems);
+    }
+    if viewer.principal.is_none() {
+        report.problems.iter_mut().for_each(keep_only_kind);
     }
     let status = if report.can_stop {
         StatusCode::OK
@@ -43,6 +44,19 @@ pub(super) fn respond(
     };
     let body = serde_json::to_string(&report).expect("a report has only string keys");
     (status, body + "\n")
+}
+
+/// A caller without a login learns no more than a probe needs.
+fn keep_only_kind(problem: &mut Problem) {
+    *problem = Problem {
+        kind: problem.kind,
+        summary: "log in to see the details".to_owned(),
+        nodes: Vec::new(),
+        partitions: Vec::new(),
+        ranges: Vec::new(),
+        replicas: Vec::new(),
+        remedies: Vec::new(),
+    };
 }
 
 /// Parses `allow=KIND,KIND&allow=KIND`.

@@ -165,7 +165,8 @@ impl AdminServer {
             Console::start(pages.node(), limits.connections_max).map_err(AdminError::Thread)?;
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
-            let listener = LimitedListener::new(TcpListener::from_std(listener)?, tls, limits);
+            let listener = LimitedListener::new(TcpListener::from_std(listener)?, tls, limits)
+                .with_plain_http();
             tokio::spawn(sample_metrics(pages.clone()));
             tokio::spawn(console.clone().record_history());
             let stopped = async {
@@ -246,7 +247,6 @@ impl Pages {
             registry.register_collector(Box::new(node.clone()));
             registry.register_collector(Box::new(ClusterCollector(cluster.clone())));
             registry.register_collector(Box::new(TlsCollector(cluster.clone())));
-            registry.register_collector(series.collector());
 registry.register_collector(Box::new(RegistryCollector { registry: schemas.clone(), backup: schema_backup.clone() }));
             registry
         });
@@ -290,7 +290,11 @@ fn routes(pages: Arc<Pages>, console: Arc<Console>, access: Arc<Access>) -> Rout
         .layer(middleware::from_fn_with_state(access, access::guard))
 }
 
-async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse {
+async fn metrics(
+    State(pages): State<Arc<Pages>>,
+    Extension(viewer): Extension<Viewer>,
+    uri: Uri,
+) -> impl IntoResponse {
     let registry = match ShardView::of_query(uri.query().unwrap_or_default()) {
         Some(ShardView::Each) => &pages.registry,
         Some(ShardView::Total) => &pages.totals_registry,
@@ -305,7 +309,12 @@ async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse
     };
     pages.series.refresh().await;
     let mut page = String::new();
-    match prometheus_text::encode(&mut page, registry) {
+    let mut named = Registry::default();
+    named.register_collector(pages.series.visible_to(&viewer));
+    let encoded = [registry, &named]
+        .into_iter()
+        .try_for_each(|part| prometheus_text::encode(&mut page, part));
+    match encoded {
         Ok(()) => (
             StatusCode::OK,
             [(header::CONTENT_TYPE, prometheus_text::CONTENT_TYPE)],

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
@@ -71,6 +72,7 @@ impl Default for Limits {
 pub struct LimitedListener {
     listener: TcpListener,
     tls: Option<Arc<ServerTls>>,
+    accepts_plain_http: bool,
     permits: Arc<Semaphore>,
     limits: Limits,
     /// The stage and deadline of each renewable connection, from which `evict` chooses a connection to close.
@@ -82,10 +84,18 @@ impl LimitedListener {
         Self {
             listener,
             tls,
+            accepts_plain_http: false,
             permits: Arc::new(Semaphore::new(limits.connections_max)),
             limits,
             leases: Vec::new(),
         }
+    }
+
+    /// Lets a TLS listener accept plain HTTP too, for health probes. The handlers must refuse all
+    /// other requests of a peer that [skipped TLS](Peer::has_skipped_tls).
+    pub fn with_plain_http(mut self) -> Self {
+        self.accepts_plain_http = true;
+        self
     }
 
     async fn permit(&self) -> OwnedSemaphorePermit {
@@ -146,10 +156,16 @@ pub struct Peer {
     pub address: SocketAddr,
     /// The principal from the client's TLS certificate. The handshake sets it, if the client has presented one.
     pub certified: Arc<OnceLock<Principal>>,
+    skipped_tls: Arc<AtomicBool>,
     lease: Option<Arc<Mutex<Lease>>>,
 }
 
 impl Peer {
+    /// Whether the client speaks plain HTTP to a TLS listener.
+    pub fn has_skipped_tls(&self) -> bool {
+        self.skipped_tls.load(Ordering::Relaxed)
+    }
+
     /// Moves a renewable connection to `stage`, and resets its deadline to `limit` from now. Has no effect on other connections.
     pub fn enter(&self, stage: Stage, limit: Duration) {
         if let Some(lease) = &self.lease {
@@ -193,10 +209,8 @@ impl Listener for LimitedListener {
         });
         self.leases.extend(lease.as_ref().map(Arc::downgrade));
         let transport = match self.tls.clone() {
-            Some(tls) => Transport::Handshake(
-                Box::new(TlsAcceptor::from(tls.config()).accept(socket)),
-                tls,
-            ),
+            Some(tls) if self.accepts_plain_http => Transport::Undecided(socket, tls),
+            Some(tls) => Transport::handshake(socket, tls),
             None => Transport::Open(Box::pin(socket)),
         };
         let stream = LimitedStream {
@@ -204,6 +218,7 @@ impl Listener for LimitedListener {
             peer: Peer {
                 address,
                 certified: Arc::default(),
+                skipped_tls: Arc::default(),
                 lease,
             },
             deadline: Box::pin(sleep_until(deadline)),
@@ -222,10 +237,21 @@ trait Stream: AsyncRead + AsyncWrite + Send {}
 impl<S: AsyncRead + AsyncWrite + Send> Stream for S {}
 
 enum Transport {
+    /// The first byte decides between TLS and plain HTTP.
+    Undecided(TcpStream, Arc<ServerTls>),
     /// The connection's first read runs the handshake, so a slow client does not delay the next accept.
     Handshake(Box<Accept<TcpStream>>, Arc<ServerTls>),
     Open(Pin<Box<dyn Stream>>),
     Failed,
+}
+
+impl Transport {
+    fn handshake(socket: TcpStream, tls: Arc<ServerTls>) -> Self {
+        Self::Handshake(
+            Box::new(TlsAcceptor::from(tls.config()).accept(socket)),
+            tls,
+        )
+    }
 }
 
 /// A connection that fails every read and write after its deadline.
@@ -237,6 +263,26 @@ pub struct LimitedStream {
 }
 
 impl LimitedStream {
+    fn poll_decided(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Transport::Undecided(socket, _) = &self.transport else {
+            return Poll::Ready(Ok(()));
+        };
+        let mut first = [0];
+        ready!(socket.poll_peek(context, &mut ReadBuf::new(&mut first)))?;
+        if let Transport::Undecided(socket, tls) =
+            std::mem::replace(&mut self.transport, Transport::Failed)
+        {
+            // An HTTP method starts with a capital letter, and a TLS record never does.
+            self.transport = if first[0].is_ascii_uppercase() {
+                self.peer.skipped_tls.store(true, Ordering::Relaxed);
+                Transport::Open(Box::pin(socket))
+            } else {
+                Transport::handshake(socket, tls)
+            };
+        }
+        Poll::Ready(Ok(()))
+    }
+
     fn poll_open(
         &mut self,
         context: &mut Context<'_>,
@@ -253,6 +299,7 @@ impl LimitedStream {
         if self.deadline.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
+        ready!(self.poll_decided(context))?;
         if let Transport::Handshake(handshake, tls) = &mut self.transport {
             let opened = match ready!(Pin::new(handshake).poll(context)) {
                 Ok(stream) => match stream.get_ref().1.peer_certificates() {
@@ -279,7 +326,9 @@ impl LimitedStream {
         }
         Poll::Ready(match &mut self.transport {
             Transport::Open(stream) => Ok(stream.as_mut()),
-            Transport::Handshake(..) | Transport::Failed => Err(io::ErrorKind::NotConnected.into()),
+            Transport::Undecided(..) | Transport::Handshake(..) | Transport::Failed => {
+                Err(io::ErrorKind::NotConnected.into())
+            }
         })
     }
 }

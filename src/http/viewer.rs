@@ -53,6 +53,17 @@ impl Viewer {
         }
     }
 
+    pub fn sees_cluster(&self) -> bool {
+        self.may(Operation::Describe, Resource::Cluster)
+    }
+
+    /// The principal that the viewer has proved. `None` also for `User:ANONYMOUS`.
+    pub fn user(&self) -> Option<&Principal> {
+        self.principal
+            .as_ref()
+            .filter(|principal| **principal != Principal::anonymous())
+    }
+
     pub fn sees_topic(&self, name: &str) -> bool {
         self.may(Operation::Describe, Resource::Topic(name))
     }

@@ -30,8 +30,9 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ClusterWatch;
 use history::History;
+pub(super) use html::STYLE_PATH;
 use records::Records;
-pub(super) use routes::routes;
+pub(super) use routes::{refusal_page, routes};
 use survey::Surveys;
 
 /// The state of the local node that the console reads.

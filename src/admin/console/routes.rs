@@ -16,6 +16,7 @@ use super::query::Query;
 use super::records::{Selection, VISIBLE_CONFIG};
 use super::{Console, html};
 use crate::viewer::Viewer;
+use corelog_base::model::Principal;
 use corelog_metadata::authorizer::{Operation, Resource};
 
 /// No scripts, no inline styles, and nothing from another origin. The icon is a `data:` URL.
@@ -59,6 +60,12 @@ async fn serve(
     response.unwrap_or_else(|error| render(&context, format, error.status, &error))
 }
 
+/// The page for a request that the listener does not admit.
+pub(crate) fn refusal_page(status: StatusCode, reason: &str, user: Option<&Principal>) -> Response {
+    let document = html::refusal(status, reason, user).into_string();
+    respond(status, "text/html; charset=utf-8", document)
+}
+
 fn busy() -> PageError {
     PageError::unavailable("The console is busy. Try again.")
 }
@@ -66,7 +73,13 @@ fn busy() -> PageError {
 async fn dispatch(context: Context, format: Format) -> Result<Response, PageError> {
     let (surveys, query) = (&context.console.surveys, &context.query);
     let segments: Vec<_> = query.path().split('/').skip(1).collect();
+    if html::CLUSTER_PATHS.contains(&query.path()) {
+        context.require(Operation::Describe, Resource::Cluster)?;
+    }
     match segments[..] {
+        [""] if !context.viewer.sees_cluster() => {
+            build(&context, format, overview::build_for_user).await
+        }
         [""] => {
             let nodes = match &context.view {
                 Some(view) => Some(surveys.nodes(view).await),

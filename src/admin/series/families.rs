@@ -11,6 +11,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::groups::GroupSeries;
 use super::topics::{HOSTED_SERIES, TIERED_SERIES, TopicSeries, TopicTotals};
+use crate::viewer::Viewer;
 
 /// A per-topic metric: its name, its help text, and the function that reads its value.
 type TopicFamily = (&'static str, &'static str, fn(&TopicTotals) -> u64);
@@ -89,11 +90,57 @@ impl Families {
     pub(super) fn set(&self, topics: TopicSeries, groups: GroupSeries) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (topics, groups);
     }
+
+    pub(super) fn visible_to(&self, viewer: &Viewer) -> VisibleFamilies {
+        let (mut topics, mut groups) = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let mut has_hidden = false;
+        let mut keep = |is_visible: bool| {
+            has_hidden |= !is_visible;
+            is_visible
+        };
+        topics
+            .hosted
+            .retain(|(topic, _)| keep(viewer.sees_topic(topic.as_str())));
+        topics
+            .offline
+            .retain(|(topic, _)| keep(viewer.sees_topic(topic.as_str())));
+        groups
+            .groups
+            .retain(|group| keep(viewer.sees_group(&group.id)));
+        for group in &mut groups.groups {
+            group
+                .lags
+                .retain(|(topic, _)| keep(viewer.sees_topic(topic.as_str())));
+        }
+        VisibleFamilies {
+            topics,
+            groups,
+            has_hidden,
+        }
+    }
 }
 
-impl Collector for Families {
+/// The series of one scrape.
+#[derive(Debug)]
+pub(crate) struct VisibleFamilies {
+    topics: TopicSeries,
+    groups: GroupSeries,
+    has_hidden: bool,
+}
+
+impl Collector for VisibleFamilies {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (topics, groups) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (topics, groups) = (&self.topics, &self.groups);
+        ConstGauge::new(u64::from(self.has_hidden)).encode(encoder.encode_descriptor(
+            "corelog_series_hidden",
+            "1 if this scrape lacks the series of topics or groups that its user may not describe",
+            None,
+            MetricType::Gauge,
+        )?)?;
         encode_topics(&mut encoder, topics)?;
         encode_groups(&mut encoder, groups)?;
         encode_gauges(

@@ -14,14 +14,16 @@ use corelog_metadata::MetadataImage;
 /// A longer group id or member id is shortened in labels.
 const GROUP_LABEL_BYTES_MAX: usize = 255;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct GroupSeries {
     pub(super) groups: Vec<Group>,
     pub(super) omitted_count: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Group {
+    /// ACLs name the id, which the label may shorten.
+    pub(super) id: Arc<str>,
     pub(super) label: String,
     pub(super) member_count: usize,
     /// Labels of the members that hold up a rebalance.
@@ -37,6 +39,7 @@ pub(super) struct GroupSelection {
 }
 
 struct Selected {
+    id: Arc<str>,
     label: String,
     member_count: usize,
     blockers: BTreeSet<String>,
@@ -80,6 +83,7 @@ impl GroupSelection {
             };
             left_count -= series_count;
             groups.push(Selected {
+                id: group.id.clone(),
                 label,
                 member_count: group.member_count,
                 blockers: blockers.collect(),
@@ -110,6 +114,7 @@ impl GroupSelection {
 
     pub(super) fn into_series(self, ends: &EndOffsets) -> GroupSeries {
         let with_lags = |group: Selected| Group {
+            id: group.id,
             label: group.label,
             member_count: group.member_count,
             blockers: group.blockers,

@@ -19,11 +19,12 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use crate::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardSample};
 use corelog_controller::ClusterWatch;
 use end_offsets::Leaders;
-use families::Families;
+use families::{Families, VisibleFamilies};
 use group_activity::GroupActivity;
 use groups::GroupSelection;
 use topics::TopicSeries;
@@ -74,9 +75,9 @@ impl Series {
         }
     }
 
-    /// Returns the Prometheus collector that encodes the result of the latest `refresh`.
-    pub(super) fn collector(&self) -> Box<Families> {
-        Box::new(self.families.clone())
+    /// The series of the latest `refresh` whose topics and groups `viewer` may describe.
+    pub(super) fn visible_to(&self, viewer: &Viewer) -> Box<VisibleFamilies> {
+        Box::new(self.families.visible_to(viewer))
     }
 
     /// Completes when the series are at most `CACHE_TIME` old. Concurrent callers wait for the same collection.

@@ -81,8 +81,9 @@ fn page(samples: Vec<ShardSample>, series_max: usize) -> Vec<String> {
         GroupSelection::new(&image, &samples, &GroupActivity::default(), series_max)
             .into_series(&end_offsets::local(&samples)),
     );
+    let viewer = Viewer::anonymous(BrokerConfig::default().authorizer);
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(families));
+    registry.register_collector(Box::new(families.visible_to(&viewer)));
     let mut page = String::new();
     prometheus_text::encode(&mut page, &registry).unwrap();
     let lines = page.lines().filter(|line| !line.starts_with('#'));

@@ -17,7 +17,7 @@ const SERIES_PER_TOPIC: usize = HOSTED_SERIES + 1;
 /// The number of additional series of a topic with tiered storage.
 pub(super) const TIERED_SERIES: usize = 3;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TopicSeries {
     pub(super) hosted: Vec<(TopicName, TopicTotals)>,
     /// The number of partitions without a leader, for the topics that have any.
@@ -25,7 +25,7 @@ pub(super) struct TopicSeries {
     pub(super) omitted_count: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TopicTotals {
     pub(super) traffic: Traffic,
     pub(super) disk_bytes: u64,

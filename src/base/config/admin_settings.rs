@@ -4,29 +4,42 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::broker::BrokerConfig;
-use super::check::{Check, parse_boolean};
+use super::check::{Check, parse_boolean, parse_list};
 use super::error::ConfigError;
-use super::peer_security::check_protocol;
+use super::http_security::{AdminSecurityConfig, check_optional_protocol};
+use super::listener_override::listener_override;
 use super::setting::Setting;
-use super::tls_settings;
 use super::values::Values;
-use crate::model::{ClientAuth, SecurityProtocol, TlsSettings};
+use crate::model::SecurityProtocol;
+
+const ALLOWED_HOSTS: &str = "admin.allowed.hosts";
+const LISTENER_NAME: &str = "admin.listener.name";
+const PROTOCOL: &str = "admin.security.protocol";
+
+/// The name in the admin listener's own overrides, `listener.name.admin.*`.
+const OWN_NAME: &str = "ADMIN";
 
 pub(super) const ADMIN_SETTINGS: &[Setting] = &[
+    Setting::list(ALLOWED_HOSTS, "").doc(
+        "Further host names that an admin listener without a login accepts in the Host header, such as a proxy's. * accepts all. \
+         Kafka has no such config.",
+    ),
     Setting::string("admin.client.config", "").unset().doc(
         "A Kafka client properties file with which the console, the lag metrics and the schema registry use the inter-broker listeners. If unset, they use \
          that listener's own certificate, and the username and password of its sasl.jaas.config. Kafka has no such config.",
     ),
-    Setting::string("admin.listener.name", "ADMIN").doc(
-        "The listener whose listener.name overrides of ssl.* and sasl.* apply to the admin listener. Kafka has no such config.",
+    Setting::string(LISTENER_NAME, "").doc(
+        "The listener whose certificate, users and listener.name overrides the admin listener uses. If empty, the most secure client \
+         listener, or ADMIN if admin.security.protocol or a listener.name.admin override is set. Kafka has no such config.",
     ),
     Setting::boolean("admin.records.visible", "false").doc(
         "Whether this node's console shows the keys, values and headers of records. With ACLs, a user also needs Read on the topic. \
          Kafka has no such config.",
     ),
-    Setting::string("admin.security.protocol", "PLAINTEXT").check(Check::Form(check_protocol)).doc(
+    Setting::string(PROTOCOL, "").check(Check::Form(check_optional_protocol)).doc(
         "Security of the admin listener. SSL and SASL_SSL serve HTTPS. SASL_SSL and SASL_PLAINTEXT require HTTP Basic or Bearer \
-         credentials of a SASL user, except for health checks. Kafka has no such config.",
+         credentials of a SASL user, except for health checks. If empty, it is PLAINTEXT unless a client listener asks for a login, and \
+         then the protocol of admin.listener.name, or else of the most secure client listener. Kafka has no such config.",
     ),
 ];
 
@@ -48,51 +61,43 @@ const CLIENT_TLS_CONFIGS: [&str; 11] = [
     "ssl.truststore.password",
 ];
 
-#[derive(Clone, Debug)]
-pub struct AdminSecurityConfig {
-    pub listener_name: String,
-    pub tls: Option<TlsSettings>,
-    /// `ssl.client.auth=required`. Health probes have no client certificate, so the TLS handshake only requests one. If this is set, every
-    /// HTTP route except the health probes then requires the certificate.
-    pub needs_certificate: bool,
-    pub uses_sasl: bool,
-}
-
 impl BrokerConfig {
     pub fn admin_security(&self) -> Result<AdminSecurityConfig, ConfigError> {
-        let values = Values::new(self.layers());
-        let protocol = values.parsed("admin.security.protocol", |name| {
-            SecurityProtocol::parse(name).ok_or_else(|| "is no security protocol".to_owned())
-        })?;
-        let listener_name = values.text("admin.listener.name").unwrap_or_default();
-        self.http_security(protocol, listener_name)
+        let mut choice = self.http_choice(PROTOCOL, LISTENER_NAME);
+        if choice.protocol.is_none() && !self.asks_for_login() {
+            choice.protocol = Some(SecurityProtocol::Plaintext);
+        }
+        let has_overrides = self.layers().file.iter().any(|(name, _)| {
+            listener_override(name)
+                .is_some_and(|(listener, _)| listener.eq_ignore_ascii_case(OWN_NAME))
+        });
+        if choice.protocol.is_some() || has_overrides {
+            choice
+                .listener_name
+                .get_or_insert_with(|| OWN_NAME.to_owned());
+        }
+        self.http_security(choice)
     }
 
-    /// Builds the security settings of an HTTP listener (admin or schema registry) from the `ssl.*` and `sasl.*` configs of `listener_name`.
-    pub(super) fn http_security(
-        &self,
-        protocol: SecurityProtocol,
-        listener_name: String,
-    ) -> Result<AdminSecurityConfig, ConfigError> {
-        let own = Values::new(self.layers()).for_listener(&listener_name);
-        let mut tls = match protocol {
-            SecurityProtocol::Ssl => Some(tls_settings::read(&own)?),
-            SecurityProtocol::SaslSsl => Some(tls_settings::read_for_sasl(&own)?),
-            SecurityProtocol::Plaintext | SecurityProtocol::SaslPlaintext => None,
-        };
-        let mut needs_certificate = false;
-        if let Some(tls) = tls
-            .as_mut()
-            .filter(|tls| tls.client_auth == ClientAuth::Required)
-        {
-            (tls.client_auth, needs_certificate) = (ClientAuth::Requested, true);
-        }
-        Ok(AdminSecurityConfig {
-            needs_certificate,
-            listener_name,
-            tls,
-            uses_sasl: protocol.uses_sasl(),
-        })
+    /// Whether this node is only a controller, and so has nothing to inherit, while the operator
+    /// has not chosen the admin listener's security either.
+    pub fn is_admin_security_undecided(&self) -> bool {
+        self.listeners.is_empty() && self.http_choice(PROTOCOL, LISTENER_NAME).protocol.is_none()
+    }
+
+    /// Whether a node without client listeners has a config that only a secured cluster needs.
+    pub fn belongs_to_secured_cluster(&self) -> bool {
+        self.peer_tls.is_some()
+            || self.authorizer.is_enabled
+            || self.admin_client_config_file().is_some()
+            || self.is_set_at_start("sasl.enabled.mechanisms")
+    }
+
+    pub fn admin_allowed_hosts(&self) -> Vec<String> {
+        let hosts = Values::new(self.layers()).text(ALLOWED_HOSTS);
+        parse_list(&hosts.unwrap_or_default())
+            .map(str::to_owned)
+            .collect()
     }
 
     pub fn are_admin_records_visible(&self) -> bool {

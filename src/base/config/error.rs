@@ -3,7 +3,7 @@
 use super::listener_override::is_secret;
 use super::remote_store::may_hold_credentials;
 use super::suggestion::nearest;
-use crate::model::Secret;
+use crate::model::{Secret, without_secret};
 
 /// A config error. The user-facing message names the config and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,11 +96,11 @@ impl ConfigError {
     pub(super) fn invalid(name: &str, value: &str, reason: String) -> Self {
         Self::Invalid {
             name: shown(name),
-            value: shown(if is_secret(name) || may_hold_credentials(name, value) {
-                Secret::HIDDEN
+            value: if is_secret(name) || may_hold_credentials(name, value) {
+                Secret::HIDDEN.to_owned()
             } else {
-                value
-            }),
+                shown(&without_secret(value))
+            },
             reason,
         }
     }

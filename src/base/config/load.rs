@@ -459,7 +459,7 @@ impl Given {
         let lists = lists.map(|name| values.text(name).unwrap_or_default());
         let entries = lists.iter().flat_map(|list| parse_list(list));
         let listeners = entries.filter_map(|entry| entry.split("://").next());
-        let listeners: Vec<_> = listeners.chain(["peer"]).collect();
+        let listeners: Vec<_> = listeners.chain(["admin", "peer"]).collect();
         let is_stray = |name: &&str| {
             listener_override(name).is_some_and(|(listener, _)| {
                 !(listeners.iter()).any(|known| known.eq_ignore_ascii_case(listener))

@@ -24,6 +24,7 @@ mod error;
 mod group_settings;
 #[doc(hidden)]
 pub mod healing;
+mod http_security;
 mod io_backend;
 mod java_pattern;
 mod kafka_settings;
@@ -32,6 +33,7 @@ mod listener;
 mod listener_override;
 mod load;
 pub mod log_dirs;
+mod logins;
 mod no_effect_settings;
 mod overrides;
 mod peer_listener;
@@ -57,7 +59,7 @@ mod transaction_settings;
 mod values;
 
 pub use acl_settings::AuthorizerConfig;
-pub use admin_settings::{ADMIN_TLS_NAME, AdminSecurityConfig};
+pub use admin_settings::ADMIN_TLS_NAME;
 pub use alter::{AlterOperation, Alteration, check_topic_overrides};
 #[doc(hidden)]
 pub use alter::{ResourceKind, alter_resource};
@@ -75,6 +77,7 @@ pub use group_settings::{
     Assignor, ConsumerGroupConfig, GROUP_SETTINGS, GroupTiming, MigrationPolicy,
 };
 pub use healing::{CORDONED_LOG_DIRS, HealingConfig, check_not_cordoned, is_cordoned};
+pub use http_security::AdminSecurityConfig;
 pub use io_backend::{IO_BACKEND, IoBackend};
 #[doc(hidden)]
 pub use java_pattern::{JavaPattern, Replacement, UnsupportedText};

@@ -1,14 +1,12 @@
 //! The broker configs of the schema registry.
 
-use super::admin_settings::AdminSecurityConfig;
 use super::broker::BrokerConfig;
 use super::check::Check;
 use super::error::ConfigError;
-use super::listener::{HostPort, Listener, check_host_port};
-use super::peer_security::check_protocol;
+use super::http_security::{AdminSecurityConfig, check_optional_protocol};
+use super::listener::{HostPort, check_host_port};
 use super::setting::Setting;
 use super::values::Values;
-use crate::model::{ClientAuth, SecurityProtocol};
 
 const LISTENER: &str = "schema.registry.listener";
 const LISTENER_NAME: &str = "schema.registry.listener.name";
@@ -57,13 +55,6 @@ fn check_address(raw: &str) -> Result<(), String> {
     check_host_port(raw)
 }
 
-fn check_optional_protocol(raw: &str) -> Result<(), String> {
-    if raw.is_empty() {
-        return Ok(());
-    }
-    check_protocol(raw)
-}
-
 impl BrokerConfig {
     /// Whether `topic` is `_schemas` and this node runs a schema registry, which keeps that topic's contents in memory.
     #[doc(hidden)]
@@ -80,44 +71,19 @@ impl BrokerConfig {
         if text(LISTENER).is_none() {
             return Ok(None);
         }
-        let name = text(LISTENER_NAME);
-        let mut listeners = self.listeners.iter();
-        let model = listeners
-            .find(|own| (name.as_ref()).is_some_and(|name| own.name.eq_ignore_ascii_case(name)))
-            .or_else(|| self.most_secure_listener());
-        let chosen = text(PROTOCOL).and_then(|name| SecurityProtocol::parse(&name));
-        let protocol = match chosen.or(model.map(|listener| listener.protocol)) {
-            Some(protocol) => protocol,
-            None if self.admin_client_config_file().is_none() => SecurityProtocol::Plaintext,
-            None => {
-                let reason =
-                    "must be set, because this node has no client listener to take it from";
-                return Err(ConfigError::invalid(PROTOCOL, "", reason.into()));
-            }
-        };
-        let name = name.or_else(|| model.map(|listener| listener.name.clone()));
-        let name = name.unwrap_or_else(|| protocol.name().to_owned());
+        let choice = self.http_choice(PROTOCOL, LISTENER_NAME);
+        if choice.protocol.is_none()
+            && self.listeners.is_empty()
+            && self.admin_client_config_file().is_some()
+        {
+            let reason = "must be set, because this node has no client listener to take it from";
+            return Err(ConfigError::invalid(PROTOCOL, "", reason.into()));
+        }
         Ok(Some(RegistryConfig {
             listener: values.parsed(LISTENER, HostPort::parse)?,
-            security: self.http_security(protocol, name)?,
+            security: self.http_security(choice)?,
             memory_bytes: Some(values.number::<u64>(MEMORY_BYTES)?).filter(|bytes| *bytes > 0),
         }))
-    }
-
-    /// The most secure client listener. Authentication (SASL or a required client certificate) ranks above TLS alone. Among equally secure
-    /// listeners, returns the first one that is not the inter-broker listener.
-    fn most_secure_listener(&self) -> Option<&Listener> {
-        self.listeners.iter().rev().max_by_key(|listener| {
-            let protocol = listener.protocol;
-            let needs_certificate = protocol.uses_tls()
-                && (self.tls_settings(&listener.name))
-                    .is_ok_and(|tls| tls.client_auth == ClientAuth::Required);
-            (
-                protocol.uses_sasl() || needs_certificate,
-                protocol.uses_tls(),
-                listener.name != self.inter_broker_listener,
-            )
-        })
     }
 }
 

@@ -33,7 +33,7 @@ pub use offset::{FilePosition, LogMark, Offset};
 pub use principal::Principal;
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use scram::{ScramCredential, ScramMechanism};
-pub use secret::Secret;
+pub use secret::{Secret, without_secret};
 pub use security_protocol::SecurityProtocol;
 pub use timestamp::TimestampMs;
 pub use tls_settings::{ClientAuth, KeyStore, TlsSettings, TrustStore};

@@ -56,6 +56,12 @@ impl ShareOffsets {
             .collect()
     }
 
+    pub fn of_topic(&self, topic: &str) -> Self {
+        let offsets = self.0.range(TopicPartition::new(topic, 0)..);
+        let own = offsets.take_while(|(name, _)| name.topic == topic);
+        Self(own.map(|(name, offset)| (name.clone(), *offset)).collect())
+    }
+
     pub fn lag(&self) -> Option<i64> {
         self.sum(|offset| offset.lag)
     }

@@ -109,6 +109,7 @@ pub(super) fn rows(
     for partition in view
         .image
         .topics()
+        .filter(|topic| context.viewer.sees_topic(topic.name.as_str()))
         .flat_map(|topic| topic.partitions.iter())
     {
         if let Some(leader) = partition

@@ -1,5 +1,7 @@
 //! `/group?id=ID`: the members and the lag of one consumer group or share group. The id is a parameter because it can be any text, even `..`.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -11,6 +13,7 @@ use crate::console::html::table::{pager, search, table};
 use crate::console::html::units::{count, duration, known, length};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
+use crate::viewer::Viewer;
 use corelog_client::lag::{MemberLag, PartitionLag};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::share::{SharePartitionStats, Totals};
@@ -80,7 +83,8 @@ impl Details {
     fn of(detail: &GroupDetail, context: &Context) -> Self {
         let query = &context.query;
         let (group, matches) = (&detail.lag, query.search());
-        let mut members: Vec<_> = group.members.iter().collect();
+        let total = detail.by_topic.visible_to(&context.viewer);
+        let mut members = members_as_seen(detail, &context.viewer);
         members.retain(|member| {
             [&member.member_id, &member.client_id, &member.host]
                 .into_iter()
@@ -105,15 +109,11 @@ impl Details {
             state: group.state.clone(),
             group_type: group.group_type,
             assignor: group.assignor.clone(),
-            lag: detail.total_lag,
-            lag_seconds: detail.total_lag_seconds,
-            totals: detail.totals,
+            lag: total.records,
+            lag_seconds: total.seconds,
+            totals: detail.is_share_group.then_some(total.share),
             member_count: group.members.len(),
-            members: members
-                .into_iter()
-                .take(MEMBERS_LISTED_MAX)
-                .cloned()
-                .collect(),
+            members: members.into_iter().take(MEMBERS_LISTED_MAX).collect(),
             partitions: query
                 .page_of(partitions.collect())
                 .map(|(offsets, lag_seconds)| PartitionRow {
@@ -123,6 +123,35 @@ impl Details {
                 }),
         }
     }
+}
+
+/// The members, with the count and the lag of only those partitions that `viewer` sees.
+fn members_as_seen(detail: &GroupDetail, viewer: &Viewer) -> Vec<MemberLag> {
+    let mut seen = BTreeMap::<&str, (usize, i64)>::new();
+    let rows = detail.lag.partitions.iter();
+    for row in rows.filter(|row| viewer.sees_topic(&row.topic)) {
+        let share = detail
+            .share_stats
+            .get(&TopicPartition::new(&row.topic, row.partition));
+        let readers = share.into_iter().flat_map(|share| &share.member_ids);
+        for id in readers.chain(&row.member_id) {
+            let (partitions, lag) = seen.entry(id).or_default();
+            *partitions += 1;
+            *lag = lag.saturating_add(row.lag.unwrap_or(0));
+        }
+    }
+    let members = detail.lag.members.iter().map(|member| {
+        let (partitions, lag) = seen
+            .get(member.member_id.as_str())
+            .copied()
+            .unwrap_or_default();
+        MemberLag {
+            partitions,
+            lag,
+            ..member.clone()
+        }
+    });
+    members.collect()
 }
 
 impl Page for GroupPage {

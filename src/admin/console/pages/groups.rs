@@ -20,25 +20,29 @@ pub struct Groups {
     groups: Paged<GroupSummary>,
     /// The number of offline partitions of `__consumer_offsets`. No broker lists the groups of such a partition.
     offline_partition_count: usize,
+    #[serde(skip)]
+    sees_offsets_topic: bool,
     survey: Coverage,
 }
 
 pub fn build(context: &Context, groups: &Surveyed<Vec<GroupSummary>>) -> Groups {
     let (matches, topic) = (context.query.search(), context.query.get("topic"));
     let viewer = &context.viewer;
-    let selected = groups.data().into_iter().flatten().filter(|group| {
-        let has_topic =
-            || group.topics.iter().any(|name| name == topic) && viewer.sees_topic(topic);
-        matches(&group.group)
-            && (topic.is_empty() || has_topic())
-            && viewer.sees_group(&group.group)
+    let all = groups.data().into_iter().flatten();
+    let mut selected: Vec<_> = all
+        .filter(|group| matches(&group.group) && viewer.sees_group(&group.group))
+        .map(|group| group.visible_to(viewer))
+        .filter(|group| topic.is_empty() || group.topics.iter().any(|name| name == topic))
+        .collect();
+    selected.sort_by(|one, other| {
+        other
+            .lag
+            .cmp(&one.lag)
+            .then_with(|| one.group.cmp(&other.group))
     });
     Groups {
-        groups: context.query.page_of(selected.collect()).map(|group| {
-            let mut group = group.clone();
-            group.topics.retain(|name| viewer.sees_topic(name));
-            group
-        }),
+        groups: context.query.page_of(selected),
+        sees_offsets_topic: viewer.sees_topic(OFFSETS_TOPIC),
         offline_partition_count: offline_partition_count(context).unwrap_or(0),
         survey: groups.coverage(),
     }
@@ -91,8 +95,9 @@ impl Page for Groups {
         html! {
             @if self.offline_partition_count > 0 {
                 p.notice.warn {
-                    "Groups may be missing from this list, because " (parts::topic_link(OFFSETS_TOPIC)) " has "
-                    (counted(self.offline_partition_count, "offline partition")) "."
+                    "Groups may be missing from this list, because "
+                    @if self.sees_offsets_topic { (parts::topic_link(OFFSETS_TOPIC)) } @else { (OFFSETS_TOPIC) }
+                    " has " (counted(self.offline_partition_count, "offline partition")) "."
                 }
             }
             @if !query.get("topic").is_empty() {

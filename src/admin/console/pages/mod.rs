@@ -58,6 +58,10 @@ pub(super) trait Page: Serialize {
         None
     }
 
+    fn is_error(&self) -> bool {
+        false
+    }
+
     /// How often the browser reloads the page. A page with a search form must not reload, because that would discard what the user is typing.
     fn reload_seconds(&self) -> Option<u32> {
         None
@@ -194,6 +198,10 @@ impl Page for PageError {
 
     fn body(&self, _: &Query) -> Markup {
         html! { p.empty { (parts::name(&self.error)) } }
+    }
+
+    fn is_error(&self) -> bool {
+        true
     }
 
     /// Reloads after a 503, so that one failed reload does not leave an unattended overview on the error page.

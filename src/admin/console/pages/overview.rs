@@ -1,4 +1,6 @@
 //! `/`: the cluster's overall health, its problems, its nodes, and a summary of this node.
+//!
+//! A user without Describe on the cluster gets only the health of that user's topics.
 
 use std::time::Duration;
 
@@ -10,15 +12,18 @@ use super::node_summary::{self, NodeSummary};
 use super::{Context, Page, PageError};
 use crate::console::history::Point;
 use crate::console::html::parts::{self, Tone, fact, toned_fact};
+use crate::console::html::table::Column::Text;
+use crate::console::html::table::table;
 use crate::console::html::units::length;
 use crate::console::lock;
 use crate::console::query::Query;
 use crate::console::survey::{Coverage, Nodes, Surveyed};
+use crate::viewer::Viewer;
 use corelog_base::metrics::{Gauge, UnavailableCount, UnavailableReason};
 use corelog_io::pod;
 use corelog_metadata::health::{
     self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
-    StoreFaultKind, Verdict,
+    StoreFaultKind, TopicState, Verdict,
 };
 
 /// The description of a problem lists at most this many topics, and this many partitions of each. A link leads to the rest.
@@ -29,24 +34,59 @@ const PARTITIONS_NAMED_MAX: usize = 8;
 pub struct Overview {
     #[serde(flatten)]
     health: HealthReport,
-    /// `null` until this node has joined its cluster.
+    /// Whether the verdict also rests on topics that the viewer may not describe.
+    has_hidden_problems: bool,
+    /// `null` until this node has joined its cluster, and without Describe on the cluster.
     quorum: Option<Quorum>,
     nodes: Vec<NodeRow>,
-    this_node: NodeSummary,
+    /// `null` without Describe on the cluster.
+    this_node: Option<NodeSummary>,
     history: Vec<Point>,
     survey: Option<Coverage>,
+    /// The first topics of a user without Describe on the cluster.
+    #[serde(skip)]
+    own_topics: Vec<String>,
+}
+
+pub fn build_for_user(context: &Context) -> Result<Overview, PageError> {
+    let mut cluster = context.cluster_state()?;
+    cluster
+        .topics
+        .retain(|topic| context.viewer.sees_topic(&topic.name));
+    let mut health = health::assess(&cluster, &[]);
+    // The remedies are commands for an operator.
+    for problem in &mut health.problems {
+        problem.remedies.clear();
+    }
+    let first = cluster.topics.into_iter().take(TOPICS_NAMED_MAX);
+    Ok(Overview {
+        health,
+        has_hidden_problems: false,
+        quorum: None,
+        nodes: Vec::new(),
+        this_node: None,
+        history: Vec::new(),
+        survey: None,
+        own_topics: first.map(|topic| topic.name).collect(),
+    })
 }
 
 pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Overview, PageError> {
-    let (cluster, nodes) = match context.view.as_ref().zip(survey) {
+    let (mut cluster, nodes) = match context.view.as_ref().zip(survey) {
         Some((view, survey)) => (
-            context.viewer.hide_names(context.cluster_state()?),
+            context.cluster_state()?,
             brokers::rows(context, view, survey),
         ),
         None => (ClusterState::default(), Vec::new()),
     };
     let faults = context.console.node.cluster.disk_health().faults();
+    let is_hidden = |topic: &mut TopicState| !context.viewer.sees_topic(&topic.name);
+    let hidden = cluster.topics.extract_if(.., is_hidden).collect();
     let mut health = health::assess(&cluster, &faults);
+    // Hidden topics count in no total, but an operator must not read "healthy" while they are down.
+    cluster.topics = hidden;
+    let of_hidden = health::assess(&cluster, &faults);
+    health.verdict = health.verdict.max(of_hidden.verdict);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
@@ -64,7 +104,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         health.add_unavailable_count(node, reason, count);
     }
     let watch = &context.console.node.cluster;
-    if let Some(logs) = watch.unknown_logs().report() {
+    if let Some(mut logs) = watch.unknown_logs().report() {
+        if !sees_log(&context.viewer, &logs.first_path) {
+            "DIRECTORY".clone_into(&mut logs.first_path);
+        }
         health.add_unknown_logs(node, &logs);
     }
     if let Some(clock) = watch.clock().fault() {
@@ -88,12 +131,25 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     let history = lock(&context.console.history).points(None);
     Ok(Overview {
         health,
+        has_hidden_problems: of_hidden
+            .problems
+            .iter()
+            .any(|problem| !problem.partitions.is_empty()),
         quorum: context.view.as_deref().map(Quorum::of),
         nodes,
-        this_node: NodeSummary::of(context, None),
+        this_node: Some(NodeSummary::of(context, None)),
         history,
         survey: survey.map(Surveyed::coverage),
+        own_topics: Vec::new(),
     })
+}
+
+/// Whether `viewer` sees the topic of the log at `path`. The topic's name ends at one of the hyphens
+/// in the directory's name.
+fn sees_log(viewer: &Viewer, path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    name.match_indices('-')
+        .all(|(end, _)| viewer.sees_topic(&name[..end]))
 }
 
 impl Page for Overview {
@@ -111,8 +167,11 @@ impl Page for Overview {
 
     fn headline(&self) -> Markup {
         html! {
-            (verdict(self.health.verdict))
-            @if self.quorum.is_none() {
+            (verdict(self.health.verdict, self.this_node.is_some()))
+            @if self.has_hidden_problems {
+                p.notice.warn { "Topics that you may not describe have problems too." }
+            }
+            @if self.quorum.is_none() && self.this_node.is_some() {
                 p.notice.warn { "This node has not joined its cluster yet, so the cluster itself may be healthy. Ask another node." }
             }
         }
@@ -141,14 +200,19 @@ impl Page for Overview {
                 (brokers::short_table(&self.nodes))
                 (quorum.line())
             }
-            h2 { "This node" a href="/node" { "Shards and latency" } }
-            (self.this_node.tiles())
-            div.charts { (node_summary::main_charts(&self.history)) }
+            @if let Some(this_node) = &self.this_node {
+                h2 { "This node" a href="/node" { "Shards and latency" } }
+                (this_node.tiles())
+                div.charts { (node_summary::main_charts(&self.history)) }
+            } @else {
+                h2 { "Your topics" a href="/topics" { "All topics" } a href="/groups" { "Groups" } }
+                (table(&[Text("Topic")], &self.own_topics, "No topics found.", |topic| html! { td { (parts::topic_link(topic)) } }))
+            }
         }
     }
 }
 
-fn verdict(verdict: Verdict) -> Markup {
+fn verdict(verdict: Verdict, is_of_cluster: bool) -> Markup {
     let (tone, sign, meaning) = match verdict {
         Verdict::Healthy => (
             Tone::Good,
@@ -165,7 +229,7 @@ fn verdict(verdict: Verdict) -> Markup {
     html! {
         section class={ "verdict " (tone.class()) } {
             span aria-hidden="true" { (sign) }
-            div { h2 { (verdict) } p { (meaning) } }
+            div { h2 { (verdict) } p { (meaning) @if !is_of_cluster { " This covers only your topics." } } }
         }
     }
 }

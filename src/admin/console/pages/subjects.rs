@@ -1,5 +1,7 @@
 //! `/subjects` and `/subject`: the schema registry's subjects, and the versions of one of them. The registry's `Reader` applies the viewer's ACLs.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -44,6 +46,9 @@ pub struct Subject {
     #[serde(flatten)]
     shown: VersionRow,
     references: Vec<Reference>,
+    /// The referenced subjects that the viewer may open.
+    #[serde(skip)]
+    linked: BTreeSet<String>,
     schema: String,
     /// The subject's versions, the newest first.
     versions: Paged<Option<VersionRow>>,
@@ -79,7 +84,16 @@ pub fn one(context: &Context, reader: &Reader) -> Result<Subject, PageError> {
     };
     let shown = reader.version(subject, number)?;
     let numbers = reader.versions(subject)?.into_iter().rev().collect();
+    let referenced = shown
+        .definition
+        .references
+        .iter()
+        .map(|reference| &reference.subject);
     Ok(Subject {
+        linked: referenced
+            .filter(|subject| reader.versions(subject).is_ok())
+            .cloned()
+            .collect(),
         subject: subject.to_owned(),
         compatibility: reader.level(subject),
         shown: VersionRow::of(&shown),
@@ -163,7 +177,13 @@ impl Page for Subject {
                 h2 { "References" }
                 (table(&[Text("Name"), Text("Subject"), Number("Version")], &self.references, "", |reference| html! {
                     td { (parts::name(&reference.name)) }
-                    td { a href=(version_link(&reference.subject, reference.version)) { (parts::name(&reference.subject)) } }
+                    td {
+                        @if self.linked.contains(&reference.subject) {
+                            a href=(version_link(&reference.subject, reference.version)) { (parts::name(&reference.subject)) }
+                        } @else {
+                            (parts::name(&reference.subject))
+                        }
+                    }
                     td.n { (reference.version) }
                 }))
             }

@@ -29,6 +29,9 @@ pub struct TopicPage {
     configs: Vec<ConfigRow>,
     /// Whether this node has `admin.records.visible=true`.
     records_visible: bool,
+    /// The records and the hot keys need Read on the topic.
+    #[serde(skip)]
+    may_read: bool,
     /// `copying`, `fenced` or `promoted`, or `null` if the topic was never a mirror.
     mirror_state: Option<&'static str>,
     survey: Coverage,
@@ -75,6 +78,9 @@ pub fn build(
         partitions: partitions::rows([&state].into_iter(), &context.query, logs.data()),
         configs: configs.collect(),
         records_visible: context.console.records.is_some(),
+        may_read: context
+            .viewer
+            .may(Operation::Read, Resource::Topic(topic.name.as_str())),
         mirror_state: topic
             .overrides
             .get(MIRROR_CONFIG)
@@ -99,8 +105,8 @@ impl Page for TopicPage {
             div.tools {
                 span { (topic.state.badge()) " " small { "id " (self.id) } }
                 span.links {
-                    @if self.records_visible { a.button href={ "/topics/" (topic.name) "/records" } { "Records" } }
-                    a.button href={ "/topics/" (topic.name) "/hot" } { "Hot partitions and keys" }
+                    @if self.may_read && self.records_visible { a.button href={ "/topics/" (topic.name) "/records" } { "Records" } }
+                    @if self.may_read { a.button href={ "/topics/" (topic.name) "/hot" } { "Hot partitions and keys" } }
                     a.button href=(link("/groups", [("topic", topic.name.as_str())])) { "Groups" }
                 }
             }
@@ -110,7 +116,7 @@ impl Page for TopicPage {
                     a href=(link("/mirrors", [("q", topic.name.as_str())])) { "Show its lag" }
                 }
             }
-            @if !self.records_visible {
+            @if self.may_read && !self.records_visible {
                 p.hint { "To browse records here, start this node with " code { (VISIBLE_CONFIG) "=true" } "." }
             }
             dl.tiles {
@@ -127,7 +133,7 @@ impl Page for TopicPage {
             div.tools { (partitions::state_tabs(query)) }
             (partitions::paged_table(query, &self.partitions, Scope::OneTopic))
             h2 { "Configs" }
-            (table(&[Text("Name"), Text("Value"), Text("Source")], &self.configs, "", |row| html! {
+            (table(&[Text("Name"), Text("Value"), Text("Source")], &self.configs, "The configs need DescribeConfigs on this topic.", |row| html! {
                 td { (parts::name(row.name)) }
                 td { (parts::name(row.value.as_deref().unwrap_or_default())) }
                 td { @if row.source == "default" { small { (row.source) } } @else { (badge(Tone::Plain, row.source)) } }

@@ -151,7 +151,7 @@ impl Peers {
                 let answer = self
                     .connect(std::slice::from_ref(&broker.address))
                     .and_then(|mut cluster| {
-                        question(&mut cluster, broker).map_err(|error| error.to_string())
+                        question(&mut cluster, broker).map_err(|error| without_names(&error))
                     });
                 match answer {
                     Ok(answer) => drop(lock(&answers).insert(broker.node, answer)),
@@ -206,5 +206,18 @@ impl Peers {
                 error,
             })
             .collect()
+    }
+}
+
+/// Describes why a broker is silent. Every viewer reads that, so it names no topic and no group.
+pub(super) fn without_names(error: &ClientError) -> String {
+    match error {
+        ClientError::Refused {
+            address, api, code, ..
+        } => format!("{address} rejected {api:?}: {code}"),
+        ClientError::Records { .. } | ClientError::Group { .. } | ClientError::Topic { .. } => {
+            "a topic or a group cannot be read".to_owned()
+        }
+        _ => error.to_string(),
     }
 }

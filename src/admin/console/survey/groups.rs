@@ -8,7 +8,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::Serialize;
 
 use super::Failure;
-use super::brokers::Peers;
+use super::brokers::{Peers, without_names};
+use super::lag_totals::{LagByTopic, LagTotal};
+use crate::viewer::Viewer;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{NodeId, Offset};
 use corelog_base::record::RecordBatchHeader;
@@ -19,7 +21,9 @@ use corelog_client::groups::ListedGroup;
 use corelog_client::lag::{self, Ends, GroupLag};
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
-use corelog_client::share::{self, AnyGroup, ShareGroupLag, SharePartitionStats, Totals};
+use corelog_client::share::{
+    self, AnyGroup, ShareGroupLag, ShareOffsets, SharePartitionStats, Totals,
+};
 
 /// The most committed offsets that one survey holds in memory. The lag of further groups is reported as unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;
@@ -34,6 +38,7 @@ type Committed = BTreeMap<TopicPartition, Offset>;
 /// A partition and a committed offset in it.
 type Position = (TopicPartition, Offset);
 
+/// A survey fills in `by_topic`, and [`Self::visible_to`] derives the topics and the lag from it.
 #[derive(Clone, Debug, Serialize)]
 pub struct GroupSummary {
     pub group: String,
@@ -51,6 +56,8 @@ pub struct GroupSummary {
     /// The counts of redelivered and given-up records. Only share groups have them.
     #[serde(flatten)]
     pub totals: Option<Totals>,
+    #[serde(skip)]
+    by_topic: LagByTopic,
 }
 
 pub struct GroupDetail {
@@ -58,15 +65,13 @@ pub struct GroupDetail {
     pub lag: GroupLag,
     /// The lag in seconds of each partition in `lag`, in the same order.
     pub lag_seconds: Vec<Option<f64>>,
-    /// The group's total lag in records and in seconds, as in [`GroupSummary`].
-    pub total_lag: Option<i64>,
-    pub total_lag_seconds: Option<f64>,
-    pub totals: Option<Totals>,
+    pub by_topic: LagByTopic,
+    pub is_share_group: bool,
     /// Empty unless this is a share group.
     pub share_stats: BTreeMap<TopicPartition, SharePartitionStats>,
 }
 
-/// Lists all groups of all brokers with their lag, sorted with the largest lag first.
+/// Lists all groups of all brokers with their lag.
 pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
     let offset_count = AtomicUsize::new(0);
     let answers = peers.ask(
@@ -83,11 +88,16 @@ pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
         .iter_mut()
         .filter(|(summary, _)| summary.totals.is_none())
     {
-        summary.lag = committed
-            .as_ref()
-            .and_then(|committed| lag::total(committed, &ends));
+        summary.by_topic = (committed.as_ref()).map_or_else(LagByTopic::default, |committed| {
+            consumer_lag(committed, &ends)
+        });
     }
-    groups.sort_by_cached_key(|(summary, _)| (Reverse(summary.lag), summary.group.clone()));
+    groups.sort_by_cached_key(|(summary, _)| {
+        (
+            Reverse(summary.by_topic.total(|_| true).records),
+            summary.group.clone(),
+        )
+    });
 
     let mut timed = BTreeSet::new();
     for committed in groups
@@ -100,7 +110,12 @@ pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
     }
     let ages = ages(peers, timed);
     let complete = |(mut summary, committed): (GroupSummary, Option<Committed>)| {
-        summary.lag_seconds = committed.and_then(|committed| oldest(&committed, &ends, &ages));
+        add_seconds(
+            &mut summary.by_topic,
+            &committed.unwrap_or_default(),
+            &ends,
+            &ages,
+        );
         summary
     };
     groups.into_iter().map(complete).collect()
@@ -132,7 +147,7 @@ fn groups_of(
                 // The error concerns only this group, so list it without details and continue with the others.
                 Err(error @ ClientError::Refused { .. }) if error.is_final() => {}
                 Err(error) => {
-                    peers.note_silent(broker.node, &error);
+                    peers.note_silent(broker.node, &without_names(&error));
                     has_failed = true;
                 }
             }
@@ -154,6 +169,27 @@ impl GroupSummary {
             topics: Vec::new(),
             lag: None,
             lag_seconds: None,
+            by_topic: LagByTopic::default(),
+        }
+    }
+
+    pub fn visible_to(&self, viewer: &Viewer) -> Self {
+        let total = self.by_topic.visible_to(viewer);
+        let topics = self
+            .by_topic
+            .topics()
+            .filter(|topic| viewer.sees_topic(topic));
+        Self {
+            group: self.group.clone(),
+            state: self.state.clone(),
+            group_type: self.group_type.clone(),
+            coordinator: self.coordinator,
+            member_count: self.member_count,
+            topics: topics.cloned().collect(),
+            lag: total.records,
+            lag_seconds: total.seconds,
+            totals: self.totals.map(|_| total.share),
+            by_topic: LagByTopic::default(),
         }
     }
 
@@ -164,7 +200,7 @@ impl GroupSummary {
                     share::describe(cluster, &self.group)?.map(|group| group.members.len());
             }
             let offsets = share::offsets(cluster, &self.group)?;
-            (self.lag, self.totals) = (offsets.lag(), Some(offsets.totals()));
+            self.by_topic = share_lag(&offsets);
             offsets.starts()
         } else {
             if self.member_count.is_none() {
@@ -172,8 +208,6 @@ impl GroupSummary {
             }
             cluster.committed(&self.group)?
         };
-        let topics: BTreeSet<_> = committed.keys().map(|name| &name.topic).collect();
-        self.topics = topics.into_iter().cloned().collect();
         Ok(committed)
     }
 }
@@ -207,7 +241,8 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
                 &committed,
                 &known_ends.collect(),
             );
-            Ok(with_lag_seconds(peers, lag, &committed, &ends))
+            let by_topic = consumer_lag(&committed, &ends);
+            Ok(with_lag_seconds(peers, lag, by_topic, &committed, &ends))
         }
         AnyGroup::Share(group) => {
             let offsets = share::offsets(&mut cluster, id).map_err(failure)?;
@@ -215,10 +250,9 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
             let ends = ends(peers, group.partitions(&offsets).iter().collect());
             let (lag, share_stats) = ShareGroupLag::of(group, &offsets, &ends).split();
             Ok(GroupDetail {
-                total_lag: offsets.lag(),
-                totals: Some(offsets.totals()),
+                is_share_group: true,
                 share_stats,
-                ..with_lag_seconds(peers, lag, &offsets.starts(), &ends)
+                ..with_lag_seconds(peers, lag, share_lag(&offsets), &offsets.starts(), &ends)
             })
         }
     }
@@ -227,6 +261,7 @@ pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure
 fn with_lag_seconds(
     peers: &Peers,
     mut lag: GroupLag,
+    mut by_topic: LagByTopic,
     committed: &Committed,
     ends: &Ends,
 ) -> GroupDetail {
@@ -250,13 +285,64 @@ fn with_lag_seconds(
         0 => Some(0.0),
         _ => ages.get(&position(row)?).copied(),
     });
+    add_seconds(&mut by_topic, committed, ends, &ages);
     GroupDetail {
         lag_seconds: lag_seconds.collect(),
-        total_lag: lag::total(committed, ends),
-        total_lag_seconds: oldest(committed, ends, &ages),
-        totals: None,
+        by_topic,
+        is_share_group: false,
         share_stats: BTreeMap::new(),
         lag,
+    }
+}
+
+fn split_by_topic(committed: &Committed) -> BTreeMap<&str, Committed> {
+    let mut topics = BTreeMap::<_, Committed>::new();
+    for (name, offset) in committed {
+        let topic = topics.entry(name.topic.as_str()).or_default();
+        topic.insert(name.clone(), *offset);
+    }
+    topics
+}
+
+fn consumer_lag(committed: &Committed, ends: &Ends) -> LagByTopic {
+    let topics = split_by_topic(committed).into_iter().map(|(topic, own)| {
+        let total = LagTotal {
+            records: lag::total(&own, ends),
+            ..LagTotal::default()
+        };
+        (topic.to_owned(), total)
+    });
+    LagByTopic(topics.collect())
+}
+
+fn share_lag(offsets: &ShareOffsets) -> LagByTopic {
+    let topics: BTreeSet<_> = offsets
+        .starts()
+        .into_keys()
+        .map(|name| name.topic)
+        .collect();
+    let topics = topics.into_iter().map(|topic| {
+        let own = offsets.of_topic(&topic);
+        let total = LagTotal {
+            records: own.lag(),
+            seconds: None,
+            share: own.totals(),
+        };
+        (topic, total)
+    });
+    LagByTopic(topics.collect())
+}
+
+fn add_seconds(
+    by_topic: &mut LagByTopic,
+    committed: &Committed,
+    ends: &Ends,
+    ages: &BTreeMap<Position, f64>,
+) {
+    for (topic, own) in split_by_topic(committed) {
+        if let Some(total) = by_topic.0.get_mut(topic) {
+            total.seconds = oldest(&own, ends, ages);
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod brokers;
 mod groups;
+mod lag_totals;
 mod logs;
 mod nodes;
 
@@ -108,7 +109,11 @@ impl Surveys {
     }
 
     pub(super) async fn nodes(&self, view: &Arc<ClusterView>) -> Surveyed<Nodes> {
-        let work = |peers: &Peers, _: Option<&Nodes>| nodes::survey(peers);
+        let has_tls = self
+            .config
+            .admin_security()
+            .is_ok_and(|admin| admin.tls.is_some());
+        let work = move |peers: &Peers, _: Option<&Nodes>| nodes::survey(peers, has_tls);
         self.run(&self.nodes, "", SHORT_PATIENCE, view, work).await
     }
 

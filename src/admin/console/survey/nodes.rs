@@ -16,7 +16,9 @@ pub struct BrokerAnswer {
     pub console_url: Option<String>,
 }
 
-pub(super) fn survey(peers: &Peers) -> Nodes {
+/// `inherits_tls`: whether this node's admin listener has TLS. Brokers that name no protocol are
+/// taken to inherit the same.
+pub(super) fn survey(peers: &Peers, inherits_tls: bool) -> Nodes {
     let has_several_nodes = peers.image().nodes().members().count() > 1;
     peers.ask(
         |_| has_several_nodes,
@@ -32,7 +34,7 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
                     .as_deref()
             };
             let protocol = value("admin.security.protocol").and_then(SecurityProtocol::parse);
-            let scheme = if protocol.is_some_and(SecurityProtocol::uses_tls) {
+            let scheme = if protocol.map_or(inherits_tls, SecurityProtocol::uses_tls) {
                 "https"
             } else {
                 "http"

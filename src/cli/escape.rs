@@ -29,6 +29,23 @@ pub(super) fn printable_lines(text: &str) -> String {
         .join("\n")
 }
 
+/// Escapes a field of a record, which need not be UTF-8. Keeps line feeds and tabs, because values
+/// are often text of several lines.
+pub(super) fn printable_bytes(bytes: &[u8]) -> String {
+    let mut shown = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            if controls_terminal(letter) && !matches!(letter, '\n' | '\t') {
+                shown.extend(letter.escape_default());
+            } else {
+                shown.push(letter);
+            }
+        }
+        shown.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    shown
+}
+
 /// Escapes the characters in `json` that could control the terminal, as `\uXXXX`. JSON itself requires escapes only below U+0020. The value
 /// stays the same, because the other such characters can occur only inside JSON strings.
 pub(super) fn printable_json(json: &str) -> String {

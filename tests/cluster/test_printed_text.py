@@ -6,6 +6,7 @@ import re
 import subprocess
 
 import pytest
+from confluent_kafka import Producer
 from harness.command_line import CHECK_FAILED, REFUSED, CommandLine
 from harness.local_cluster import WAIT_S, until
 from harness.ports import reserve
@@ -110,3 +111,19 @@ def test_names_are_escaped_and_a_topic_may_start_with_a_hyphen(start_cluster):
         assert not re.search("[\x1b\x9b\u202e]|\nforged", text), text
     assert all("forged" in text for text in said), said
     assert "\x9b" not in corelog('corelog group list "x$GROUP"', 2)
+
+
+def test_consume_escapes_control_codes_on_a_terminal_and_keeps_them_in_a_pipe(start_cluster):
+    cli = CommandLine(start(start_cluster, 1))
+    cli.create_topic("t", "-p 1")
+    text = "\x1b[2J\x9b\u202e\r\tü".encode() + b"\x9b"
+    producer = Producer({"bootstrap.servers": cli.cluster.bootstrap})
+    producer.produce("t", key=text, value=text, headers=[("\x1b", text)])
+    assert producer.flush(WAIT_S) == 0
+    command = cli.command("consume t --until-end --format %k|%v|%h")
+    assert subprocess.check_output(command, timeout=WAIT_S) == b"%s|%s|\x1b=%s\n" % (text, text, text)
+    screen, terminal = os.openpty()
+    with open(screen, "rb", buffering=0) as shown, open(terminal, "wb") as out:
+        subprocess.run(command, stdout=out, timeout=WAIT_S, check=True)
+        escaped = r"\u{1b}[2J\u{9b}\u{202e}\r" + "\tü" + r"\x9b"
+        assert shown.readline().decode() == rf"{escaped}|{escaped}|\u{{1b}}={escaped}" + "\r\n"

@@ -1,11 +1,14 @@
 //! Parses and applies the `--format` string of `corelog consume`.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 use std::str::FromStr;
 
 use corelog_base::record::records::Record;
 
 use corelog_client::metadata::TopicPartition;
+
+use super::super::escape::printable_bytes;
 
 /// A parsed `--format` string.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,33 +83,50 @@ fn unknown(mark: char, letter: Option<char>) -> String {
     }
 }
 
+/// How a record's fields are shown.
+#[derive(Clone, Copy)]
+pub(super) struct FieldStyle<'a> {
+    /// The text for a null field.
+    pub null: &'a str,
+    /// A terminal gets control codes escaped. Any other reader gets the exact bytes.
+    pub is_terminal: bool,
+}
+
+impl<'a> FieldStyle<'a> {
+    fn show(self, field: Option<&'a [u8]>) -> Cow<'a, [u8]> {
+        match field {
+            None => self.null.as_bytes().into(),
+            Some(bytes) if self.is_terminal => printable_bytes(bytes).into_bytes().into(),
+            Some(bytes) => bytes.into(),
+        }
+    }
+}
+
 impl RecordFormat {
-    /// Writes keys and values as raw bytes. The argument `null` is the text for a null field.
     pub(super) fn write(
         &self,
-        null: &str,
+        style: FieldStyle<'_>,
         out: &mut impl Write,
         at: &TopicPartition,
         record: &Record<'_>,
     ) -> io::Result<()> {
-        let null = null.as_bytes();
         for piece in &self.0 {
             match piece {
                 Piece::Text(text) => out.write_all(text.as_bytes())?,
-                Piece::Topic => out.write_all(at.topic.as_bytes())?,
+                Piece::Topic => out.write_all(&style.show(Some(at.topic.as_bytes())))?,
                 Piece::Partition => write!(out, "{}", at.partition)?,
                 Piece::Offset => write!(out, "{}", record.offset)?,
                 Piece::TimestampMs => write!(out, "{}", record.timestamp)?,
-                Piece::Key => out.write_all(record.key.unwrap_or(null))?,
-                Piece::Value => out.write_all(record.value.unwrap_or(null))?,
+                Piece::Key => out.write_all(&style.show(record.key))?,
+                Piece::Value => out.write_all(&style.show(record.value))?,
                 Piece::Headers => {
                     for (index, (name, value)) in record.headers.iter().enumerate() {
                         if index > 0 {
                             out.write_all(b",")?;
                         }
-                        out.write_all(name)?;
+                        out.write_all(&style.show(Some(name)))?;
                         out.write_all(b"=")?;
-                        out.write_all(value.unwrap_or(null))?;
+                        out.write_all(&style.show(value))?;
                     }
                 }
             }
@@ -134,7 +154,11 @@ mod tests {
         let mut line = Vec::new();
         let format: RecordFormat = r"%t-%p@%o %T\t%k=%v [%h] 100%%".parse().unwrap();
         let at = TopicPartition::new("orders", 3);
-        format.write("NULL", &mut line, &at, &record).unwrap();
+        let style = FieldStyle {
+            null: "NULL",
+            is_terminal: false,
+        };
+        format.write(style, &mut line, &at, &record).unwrap();
         let expected = "orders-3@0 77\tkey=value [h=1,i=NULL] 100%\n";
         assert_eq!(String::from_utf8(line).unwrap(), expected);
     }

@@ -15,7 +15,7 @@ use corelog_client::metadata::TopicPartition;
 use super::super::escape::printable_json;
 use super::super::exit::CliError;
 use super::decoding::{Decoded, Decoding};
-use super::format::RecordFormat;
+use super::format::{FieldStyle, RecordFormat};
 use corelog_schema::framing::{Part, SchemaName};
 
 /// How records are printed.
@@ -77,7 +77,11 @@ impl Output {
                     value: value.or(record.value),
                     ..*record
                 };
-                format.write(null, &mut self.out, at, &shown)
+                let style = FieldStyle {
+                    null,
+                    is_terminal: self.is_terminal,
+                };
+                format.write(style, &mut self.out, at, &shown)
             }
             Format::Json => {
                 let document = document(at, record, timestamp_type);

@@ -134,7 +134,7 @@ pub fn dispatch(
             holds_bytes: false,
         })
     };
-    if context.gate.has_authorizer() {
+    if context.has_authorizer() {
         match gate::judge(context, &body)? {
             Verdict::Admitted => {}
             Verdict::Denied(reply) => return shared(Box::pin(std::future::ready(reply))),

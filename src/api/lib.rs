@@ -51,6 +51,6 @@ pub use records::{
 };
 #[doc(hidden)]
 pub use security::client_quotas::check_quota;
-pub use security::{sasl_session, scram_credentials};
+pub use security::{sasl_session, scram_credentials, scram_login};
 pub use topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions};
 pub use transactions::{describe_producers, init_producer_id};

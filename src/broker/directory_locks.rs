@@ -1,8 +1,8 @@
-//! Locks a node's directories for this process.
+//! Locks a node's directories for this process, and closes them to other users.
 
 use std::path::{Path, PathBuf};
 
-use super::StartError;
+use super::{StartError, private_data};
 use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::{absolute_path, find_overlap};
 use corelog_io::dir;
@@ -58,6 +58,7 @@ impl DirectoryLocks {
     fn add(&mut self, path: &Path) -> Result<(), DirLockError> {
         if !self.paths.iter().any(|locked| locked == path) {
             self.locks.push(DirLock::acquire(path)?);
+            private_data::close_log_dir(path);
             self.paths.push(path.to_owned());
         }
         Ok(())

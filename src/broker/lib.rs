@@ -23,6 +23,7 @@ mod memory_watch;
 mod metadata_publisher;
 pub mod node;
 mod node_lifecycle;
+mod private_data;
 mod recovery;
 mod released_names;
 mod shard_executor;
@@ -38,7 +39,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use corelog_admin::{AdminError, AdminServer, Phase, Readiness};
-use corelog_base::config::{BrokerConfig, HostPort};
+use corelog_base::config::{AuthorizerConfig, BrokerConfig, ConfigError, HostPort};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ControllerError;
 use corelog_io::answer::Answer;
@@ -104,6 +105,15 @@ pub enum StartError {
          voters first (corelog cluster voter remove)"
     )]
     StillVoter,
+    #[error(transparent)]
+    Config(ConfigError),
+    #[error(
+        "the cluster has ACLs, but this broker has no authorizer: set \
+         authorizer.class.name={}, or the empty value authorizer.class.name= if \
+         no broker is to enforce them",
+        AuthorizerConfig::CLASS
+    )]
+    NoAuthorizer,
     #[error(transparent)]
     Executor(#[from] ExecutorError),
     #[error(transparent)]
@@ -200,6 +210,7 @@ impl Broker {
         }
         let store = address.map(|address| {
             tracing::info!("tiered storage uses the remote store {address}");
+            private_data::close_store(&config, &address);
             Store::open(&address, resources)
         });
         let store = store.transpose()?;

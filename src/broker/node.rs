@@ -25,7 +25,7 @@ use corelog_io::net::{self, BoundListener, NetError};
 use corelog_io::{boot, page_cache};
 use corelog_metadata::quota::Budgets;
 use corelog_metadata::shards::ShardOwners;
-use corelog_metadata::{DirectoryId, Loss, MetadataImage, Registration};
+use corelog_metadata::{AclPolicy, DirectoryId, Loss, MetadataImage, Registration};
 use corelog_server::connection_rules::ConnectionRules;
 use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
@@ -257,6 +257,16 @@ impl JoiningNode {
             tracing::warn!(
                 "this node was a broker, but process.roles no longer includes broker: its \
                  partitions have no leader"
+            );
+        }
+        if roles.is_broker() && !config.authorizer.is_enabled && image.acls().bind_all_nodes() {
+            // Without a declaration no super user is known, so no client could repair the ACLs.
+            if *image.acls().policy() == AclPolicy::Undeclared {
+                return Err(StartError::NoAuthorizer);
+            }
+            tracing::warn!(
+                "this broker has no authorizer.class.name, but enforces ACLs until every broker \
+                 has started with the empty value authorizer.class.name="
             );
         }
         let initial_users = initial_users::read(config, &image)?;
@@ -498,6 +508,14 @@ fn bind_peer_listener(
     parts: &mut NodeParts,
     image: Option<&MetadataImage>,
 ) -> Result<Option<BoundListener>, StartError> {
+    let has_other_members = image.is_some_and(|image| image.nodes().members().count() > 1);
+    if !(parts.config.opens_peer_listener(has_other_members)).map_err(StartError::Config)? {
+        tracing::info!(
+            "no peer listener, because it would bypass the logins: before other nodes can join, \
+             set peer.security.protocol=SSL"
+        );
+        return Ok(None);
+    }
     let cluster = &mut parts.config.cluster;
     let mut bound = net::bind(parts.peer_listener, 1);
     if let Err(error) = &bound
@@ -529,9 +547,7 @@ fn bind_peer_listener(
                 .note_in_force("advertised.peer.listener", advertised);
             Ok(bound.pop())
         }
-        Err(error)
-            if cluster.is_single && image.is_none_or(|it| it.nodes().members().count() == 1) =>
-        {
+        Err(error) if cluster.is_single && !has_other_members => {
             tracing::info!("no other node can join this one: peer.listener: {error}");
             Ok(None)
         }

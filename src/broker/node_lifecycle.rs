@@ -96,7 +96,12 @@ impl NodeLifecycle {
     pub async fn run(self, controller: &ControllerExecutor) {
         self.joined.send(
             controller
-                .unless_failed(join(controller, self.registration, self.boot_id))
+                .unless_failed(join(
+                    controller,
+                    &self.config,
+                    self.registration,
+                    self.boot_id,
+                ))
                 .await,
         );
         let Ok(Service {
@@ -159,6 +164,7 @@ impl NodeLifecycle {
 
 async fn join(
     controller: &ControllerExecutor,
+    config: &BrokerConfig,
     mut unregistered: Option<Registration>,
     boot_id: u128,
 ) -> Arc<MetadataImage> {
@@ -169,6 +175,7 @@ async fn join(
             it.submit(
                 ControllerCommand::Register {
                     broker,
+                    authorizer: config.authorizer_declaration(),
                     reply: Box::new(|it| sender.send(it)),
                 },
                 now,

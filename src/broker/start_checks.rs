@@ -69,6 +69,8 @@ pub fn listeners(config: &BrokerConfig) -> Vec<(&'static str, StartError)> {
     if cluster.is_peer_port_derived {
         peer.port = 0;
     }
-    check("peer.listener", &peer, !cluster.is_single);
+    if config.opens_peer_listener(false) == Ok(true) {
+        check("peer.listener", &peer, !cluster.is_single);
+    }
     failures
 }

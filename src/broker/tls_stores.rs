@@ -39,8 +39,9 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
         .map(PeerTransport::with_tls)
         .transpose();
     let peers = peers.map_err(|error| failed("peer", error))?;
+    // A node that is a whole cluster can serve clients even if others would reject its certificate.
     if let Some(tls) = peers.as_ref().and_then(PeerTransport::tls)
-        && needs_other_nodes(config)
+        && config.needs_other_nodes()
     {
         tls.check_node_certificate()
             .map_err(|error| failed("peer", error))?;
@@ -62,15 +63,6 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
         listeners.push(loaded.map_err(|error| failed(REGISTRY_TLS_NAME, error))?);
     }
     Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
-}
-
-/// Whether this node cannot run without other nodes. Only then must its peer certificate pass the startup check: a node that is a whole
-/// cluster by itself can serve clients even if other nodes would reject that certificate.
-fn needs_other_nodes(config: &BrokerConfig) -> bool {
-    let cluster = &config.cluster;
-    !(cluster.roles.is_broker() && cluster.roles.may_vote())
-        || cluster.voters.keys().any(|voter| *voter != config.node_id)
-        || !cluster.bootstrap_servers.is_empty()
 }
 
 /// Starts the thread that reloads the TLS key and trust stores when they change. Returns `None` on a node without TLS.

@@ -59,7 +59,8 @@ awaits_replica or lost. The state repairing is only a warning. unchecked_brokers
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
 been failing for 10 seconds or due for 5 minutes, even if they have another problem. The warning store_read_only names a broker with \
-remote.storage.read.only, and wrong_clock one that does not trust its clock.
+remote.storage.read.only, wrong_clock one that does not trust its clock, and authorizer_mismatch one whose authorizer configs differ from \
+the cluster's.
 
 With --can-stop, the kind says what a stop would cause:
   at_min_isr            a partition would be below min.insync.replicas
@@ -266,6 +267,9 @@ fn add_damage(
                 }
                 if let Some(clock) = found.wrong_clock {
                     report.add_wrong_clock(broker.node, clock);
+                }
+                if let Some(mismatch) = found.authorizer_mismatch {
+                    report.add_authorizer_mismatch(broker.node, mismatch);
                 }
             }
             None => report.unchecked_brokers.push(broker.node.0),

@@ -89,6 +89,10 @@ fn refuse_arguments(error: &clap::Error) -> ExitCode {
 }
 
 fn run(command: Command) -> Result<Outcome, CliError> {
+    // Man pages are the only files that are meant for every user.
+    if !matches!(command, Command::ManPages { .. }) {
+        corelog_io::privacy::close_new_files();
+    }
     match command {
         Command::Broker(broker) => run_broker::run(broker),
         Command::Preflight { configs, json } => {

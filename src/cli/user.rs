@@ -34,7 +34,7 @@ pub(super) enum UserCommand {
     ///
     /// The password comes from --password-file, from stdin, or from a prompt if stdin is a terminal.
     Alter(PasswordArguments),
-    /// Delete a user's credentials. Open connections continue until they must re-authenticate.
+    /// Delete a user's credentials. The brokers close the connections that used them.
     Delete(UserArguments),
     /// List the users and their mechanisms.
     List {

@@ -12,11 +12,11 @@ use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
 use corelog_base::protocol::own_tags::{
-    DAMAGED_RECORDS, REMOTE_BYTES, REPLICA_SHARDS, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS,
-    WRONG_CLOCK,
+    AUTHORIZER_MISMATCH, DAMAGED_RECORDS, REMOTE_BYTES, REPLICA_SHARDS, STORE_FAULT,
+    UNAVAILABLE_REPLICAS, UNKNOWN_LOGS, WRONG_CLOCK,
 };
 use corelog_metadata::health::{
-    DamagedRecords, StoreFault, UnavailableReplica, UnknownLogs, WrongClock,
+    AuthorizerMismatch, DamagedRecords, StoreFault, UnavailableReplica, UnknownLogs, WrongClock,
 };
 use corelog_metadata::shards::ShardReport;
 
@@ -173,6 +173,7 @@ pub struct ReplicaFaults {
     pub unavailable: Vec<UnavailableReplica>,
     pub unknown_logs: Option<UnknownLogs>,
     pub wrong_clock: Option<WrongClock>,
+    pub authorizer_mismatch: Option<AuthorizerMismatch>,
 }
 
 pub fn replica_faults(
@@ -205,6 +206,7 @@ pub fn replica_faults(
             unavailable,
             unknown_logs: UnknownLogs::decode(&text(UNKNOWN_LOGS)),
             wrong_clock: WrongClock::decode(&text(WRONG_CLOCK)),
+            authorizer_mismatch: AuthorizerMismatch::decode(&text(AUTHORIZER_MISMATCH)),
         })
     })
 }

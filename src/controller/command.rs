@@ -80,6 +80,8 @@ pub enum ControllerCommand {
     /// a power loss) and carries that incarnation's broker epoch. The reply is the new broker epoch.
     Register {
         broker: Box<Registration>,
+        /// See [`corelog_metadata::AclPolicy`].
+        authorizer: Option<corelog_base::config::Overrides>,
         reply: Reply<Result<BrokerEpoch, NotStored>>,
     },
     ChangeMember {

@@ -197,7 +197,8 @@ impl Credentials {
                 let stored = |user: &str, mechanism| {
                     image?.scram_credentials().get(user, mechanism).cloned()
                 };
-                authenticator.check_password(&user, &password, &stored)
+                let identity = authenticator.check_password(&user, &password, &stored);
+                identity.map(|identity| identity.principal)
             }
             Self::Token(token) => {
                 let now = SystemTime::now()

@@ -36,7 +36,7 @@ mod threads;
 pub mod tls;
 pub mod work_meter;
 
-pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
+pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error, privacy};
 pub use fs::bad_sectors;
 pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};
 pub use memory::{chunk, page_allocator, page_toucher, recv};

@@ -6,6 +6,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::acl::{Acl, AclFilter, PatternFilter, PatternType, ResourceType};
+use super::acl_policy::AclPolicy;
+use corelog_base::config::AuthorizerConfig;
 
 /// The patterns of one resource type and pattern type, by name.
 type Patterns = BTreeMap<Arc<str>, Arc<PatternAcls>>;
@@ -16,6 +18,8 @@ pub struct Acls {
     patterns: BTreeMap<(ResourceType, PatternType), Arc<Patterns>>,
     count: usize,
     text_bytes: usize,
+    /// Kept here, so that a change of the policy also invalidates the decisions that readers cache.
+    pub(super) policy: AclPolicy,
 }
 
 /// The ACLs of one resource pattern, by principal. There is at least one.
@@ -34,6 +38,25 @@ impl PatternAcls {
 }
 
 impl Acls {
+    pub fn policy(&self) -> &AclPolicy {
+        &self.policy
+    }
+
+    /// Whether the cluster makes a node enforce ACLs even if it has no authorizer itself.
+    #[inline]
+    pub fn bind_all_nodes(&self) -> bool {
+        match self.policy {
+            AclPolicy::Undeclared => self.count > 0,
+            AclPolicy::Off => false,
+            AclPolicy::Enforced(_) => true,
+        }
+    }
+
+    /// Whether a node with the configs `own` enforces ACLs.
+    pub fn are_enforced(&self, own: &AuthorizerConfig) -> bool {
+        own.is_enabled || self.bind_all_nodes()
+    }
+
     pub fn count(&self) -> usize {
         self.count
     }

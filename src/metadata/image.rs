@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::acl_policy::AclPolicy;
 use super::acls::Acls;
 use super::client_quotas::ClientQuotas;
 use super::cluster_id::ClusterId;
@@ -252,6 +253,10 @@ impl MetadataImage {
             ReplicaCounts::follow(&mut next.replica_counts, change);
         }
         next.shard_tables = ShardTables::after(self, records, &changes, &next);
+        let policy = AclPolicy::derive(&next.broker_settings, &next.nodes);
+        if policy != next.security.acls.policy {
+            Arc::make_mut(&mut next.security.acls).policy = policy;
+        }
         next.assert_invariants();
         Ok(next)
     }

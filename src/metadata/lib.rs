@@ -7,6 +7,7 @@
 //! After a crash: nothing here survives on its own. The controller's log holds the records.
 
 mod acl;
+mod acl_policy;
 mod acls;
 pub mod authorizer;
 pub mod balance;
@@ -48,6 +49,7 @@ mod update;
 mod verification;
 
 pub use acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
+pub use acl_policy::AclPolicy;
 pub use acls::{Acls, PatternAcls};
 pub use client_quotas::{ClientQuotas, QuotaEntity, QuotaName, QuotaValue};
 pub use cluster_id::ClusterId;

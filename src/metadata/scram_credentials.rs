@@ -7,7 +7,21 @@ use corelog_base::model::{ScramCredential, ScramMechanism};
 
 /// All SCRAM credentials, by user and mechanism. Every user in the map has at least one credential.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ScramCredentials(BTreeMap<Arc<str>, Arc<BTreeMap<ScramMechanism, ScramCredential>>>);
+pub struct ScramCredentials(BTreeMap<Arc<str>, Arc<BTreeMap<ScramMechanism, Stored>>>);
+
+#[derive(Clone, Debug, Eq)]
+struct Stored {
+    credential: ScramCredential,
+    /// Keeps its address through changes of the password, but not through a deletion. It exists
+    /// only in memory, so a snapshot renews it.
+    lineage: Arc<()>,
+}
+
+impl PartialEq for Stored {
+    fn eq(&self, other: &Self) -> bool {
+        self.credential == other.credential
+    }
+}
 
 impl ScramCredentials {
     pub fn is_empty(&self) -> bool {
@@ -24,6 +38,24 @@ impl ScramCredentials {
     }
 
     pub fn get(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
+        Some(&self.stored(user, mechanism)?.credential)
+    }
+
+    /// Whether the user's credential in the `earlier` table was not deleted since, although it may
+    /// have a new password. Across a snapshot, a new password looks like a deletion.
+    pub fn has_kept(&self, earlier: &Self, user: &str, mechanism: ScramMechanism) -> bool {
+        match (
+            earlier.stored(user, mechanism),
+            self.stored(user, mechanism),
+        ) {
+            (Some(old), Some(new)) => Arc::ptr_eq(&old.lineage, &new.lineage) || old == new,
+            // The login used `sasl.scram.initial.users.file`, before the cluster stored that user.
+            (None, Some(_)) => true,
+            (_, None) => false,
+        }
+    }
+
+    fn stored(&self, user: &str, mechanism: ScramMechanism) -> Option<&Stored> {
         self.0.get(user)?.get(&mechanism)
     }
 
@@ -32,7 +64,7 @@ impl ScramCredentials {
         user: &str,
     ) -> impl Iterator<Item = (ScramMechanism, &'a ScramCredential)> + use<'a> {
         let credentials = self.0.get(user).into_iter().flat_map(|all| all.iter());
-        credentials.map(|(mechanism, credential)| (*mechanism, credential))
+        credentials.map(|(mechanism, stored)| (*mechanism, &stored.credential))
     }
 
     /// Sets the user's credential for `mechanism`. A `credential` of `None` removes it.
@@ -43,10 +75,17 @@ impl ScramCredentials {
         credential: Option<&ScramCredential>,
     ) {
         let credentials = Arc::make_mut(self.0.entry(user.into()).or_default());
-        match credential {
-            Some(credential) => credentials.insert(mechanism, credential.clone()),
-            None => credentials.remove(&mechanism),
-        };
+        let replaced = credentials.remove(&mechanism);
+        if let Some(credential) = credential.cloned() {
+            let lineage = replaced.map(|stored| stored.lineage).unwrap_or_default();
+            credentials.insert(
+                mechanism,
+                Stored {
+                    credential,
+                    lineage,
+                },
+            );
+        }
         if credentials.is_empty() {
             self.0.remove(user);
         }

@@ -28,6 +28,18 @@ pub struct Identity {
     pub principal: Principal,
     /// When the token expires. Passwords do not expire.
     pub expires_at: Option<TimestampMs>,
+    /// The SCRAM credential that the password matched. `None` for a JAAS user or a token.
+    pub credential: Option<ScramMechanism>,
+}
+
+impl Identity {
+    pub(super) fn of_password(user: &str, credential: Option<ScramMechanism>) -> Self {
+        Self {
+            principal: Principal::user(user),
+            expires_at: None,
+            credential,
+        }
+    }
 }
 
 /// Checks the logins of one listener. Any number of threads may share it.
@@ -60,9 +72,9 @@ impl Authenticator {
         user: &str,
         password: &str,
         lookup: &impl ScramLookup,
-    ) -> Result<Principal, LoginFailure> {
+    ) -> Result<Identity, LoginFailure> {
         let Err(mut failure) = self.plain_users.check(user, password) else {
-            return Ok(Principal::user(user));
+            return Ok(Identity::of_password(user, None));
         };
         // Hash once for each mechanism, even if the user does not exist, so that the time of a failed check does not reveal which users exist.
         for mechanism in self.scram_mechanisms() {
@@ -71,7 +83,7 @@ impl Authenticator {
             let credential =
                 stored.unwrap_or_else(|| scram::decoy_credential(mechanism, &[], user));
             if scram::is_password_of(&credential, mechanism, password) && is_known {
-                return Ok(Principal::user(user));
+                return Ok(Identity::of_password(user, Some(mechanism)));
             }
             if is_known {
                 failure = LoginFailure::WrongPassword(user.to_owned());

@@ -110,6 +110,7 @@ impl ClaimRules {
         Ok(Identity {
             principal: Principal::user(subject),
             expires_at: Some(TimestampMs(end_ms)),
+            credential: None,
         })
     }
 }

@@ -5,7 +5,7 @@ use super::failure::LoginFailure;
 use super::mechanism::Mechanism;
 use super::scram::server::Challenged;
 use super::{oauth_bearer, plain};
-use corelog_base::model::{Principal, TimestampMs};
+use corelog_base::model::TimestampMs;
 
 /// A login that waits for the client's next message. Each step consumes it, so a finished exchange cannot be continued.
 pub struct ServerLogin(State);
@@ -47,16 +47,9 @@ impl ServerLogin {
         if message.len() > Self::MESSAGE_BYTES_MAX {
             return Step::Failed(LoginFailure::Malformed("it is too long"));
         }
-        let logged_in = |principal, message| {
-            let identity = Identity {
-                principal,
-                expires_at: None,
-            };
-            Step::LoggedIn(identity, message)
-        };
         let step = match self.0 {
             State::Challenged(exchange) => (exchange.finish(message, lookup))
-                .map(|(user, last)| logged_in(Principal::user(&user), last)),
+                .map(|(identity, last)| Step::LoggedIn(identity, last)),
             State::New(mechanism) => match mechanism.scram() {
                 Some(scram) => {
                     Challenged::new(scram, message, lookup, decoy_seed).map(|(exchange, first)| {
@@ -67,7 +60,7 @@ impl ServerLogin {
                     .and_then(|(user, password)| {
                         authenticator.check_password(user, password, lookup)
                     })
-                    .map(|principal| logged_in(principal, Vec::new())),
+                    .map(|identity| Step::LoggedIn(identity, Vec::new())),
                 None => check_bearer(message, authenticator, now),
             },
         };

@@ -412,6 +412,7 @@ impl State {
             self.shard
                 .metrics()
                 .count(Counter::ConnectionsRejected, swept.slow_count as u64);
+            self.roster.close_deleted_users(&self.shard);
             let (me, now) = (self.shard.router().me(), self.now());
             self.rules.shard_choice.relieve_stalled(me, now);
             fenced_at = self

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_lite::future;
+use kafka_protocol::messages::ApiKey;
 use smallvec::SmallVec;
 
 use crate::admission::Admission;
@@ -25,6 +26,7 @@ use corelog_api::reply_budget::ReplySize;
 use corelog_api::request_quota;
 use corelog_api::throttle::QuotaExhausted;
 use corelog_base::metrics::Gauge;
+use corelog_base::model::Principal;
 use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 use corelog_base::protocol::request::{Request, RequestError};
 use corelog_io::executor;
@@ -55,6 +57,8 @@ pub enum ConnectionEnd {
     Decode(dispatch::DecodeError),
     #[error(transparent)]
     Quota(#[from] QuotaExhausted),
+    #[error("the SCRAM credential of {0} was deleted")]
+    UserDeleted(Principal),
 }
 
 impl ConnectionEnd {
@@ -91,7 +95,10 @@ pub async fn serve(
         // Box the login's future, so that its state does not enlarge the tasks of connections without SASL.
         let running = login.run(&context, (&mut reader, &mut writer), login_closer);
         match Box::pin(running).await {
-            Ok(Some(principal)) => context.principal = principal,
+            Ok(Some(principal)) => {
+                context.principal = principal;
+                entry.presence.watch_login(login.take_scram_login());
+            }
             ended => {
                 closer.close();
                 context.shard.metrics().lower_gauge(Gauge::Connections, 1);
@@ -236,6 +243,12 @@ async fn receive(
             if size != ReplySize::OfGrant || frame.len() > RECV_BUF_BYTES_MIN {
                 admitted.permit.cover_elements(element_count);
             }
+            if presence.check_user_deleted(&context.shard) {
+                return Err(ConnectionEnd::UserDeleted(context.principal.clone()));
+            }
+            if key == Some(ApiKey::AlterUserScramCredentials) {
+                presence.is_altering_users.set(true);
+            }
             let mut continues = true;
             let (id, dispatched) = match (request, &mut login) {
                 (Ok(request), Some(login)) if login.intercepts(&request, now) => {
@@ -245,6 +258,7 @@ async fn receive(
                     );
                     let (dispatched, is_open) = Box::pin(dispatched).await;
                     continues = is_open;
+                    presence.watch_login(login.take_scram_login());
                     (id, dispatched)
                 }
                 (Ok(request), _) => {
@@ -306,6 +320,15 @@ async fn send_replies(
             if let Ok(reply) = &mut completed.reply {
                 request_quota::complete(context, completed.id, reply);
             }
+        }
+        // A long poll may have collected records that were written after its user was deleted.
+        let alters_users =
+            |completed: &Completed| completed.id.key == ApiKey::AlterUserScramCredentials;
+        if presence.check_user_deleted(&context.shard) && !ready.iter().all(alters_users) {
+            break;
+        }
+        if ready.iter().any(alters_users) {
+            presence.is_altering_users.set(false);
         }
         presence.sending.begins();
         let closes = send(

@@ -16,6 +16,7 @@ use corelog_api::context::ApiContext;
 use corelog_api::dispatch::{self, Dispatch};
 use corelog_api::reply::{Reply, RequestId};
 use corelog_api::sasl_session::{ListenerLogin, LoginError, LoginStep, Session};
+use corelog_api::scram_login::ScramLogin;
 use corelog_base::model::Principal;
 use corelog_base::protocol::frame::{self, SIZE_PREFIX_BYTES};
 use corelog_base::protocol::request::{Request, RequestError};
@@ -66,6 +67,11 @@ impl Login {
             pending.note_unfinished(context.shard.clock().monotonic());
         }
         outcome
+    }
+
+    /// The SCRAM credential of the latest login, if it had one. Later calls return `None`.
+    pub fn take_scram_login(&mut self) -> Option<ScramLogin> {
+        self.session.take_scram_login()
     }
 
     /// Whether the request belongs to a re-authentication or arrives after the session has expired. [`Self::dispatch`] must then handle it.

@@ -1,4 +1,4 @@
-//! Tracks the open connections of a shard and closes the connections that time out.
+//! Tracks the open connections of a shard and closes those that time out or lose their user.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::Future;
@@ -11,8 +11,10 @@ use slab::Slab;
 
 use crate::in_flight::ConnectionQuota;
 use corelog_api::reply_budget::ReplyBudget;
+use corelog_api::scram_login::ScramLogin;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::net::Closer;
+use corelog_shard::runtime::Shard;
 
 /// While the shard's memory for responses is full, a connection is closed if its client has read nothing for this long.
 const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
@@ -30,9 +32,25 @@ pub struct ConnectionActivity {
     pub idle_since: Cell<Option<Monotonic>>,
     pub sending: Sending,
     requests: OnceCell<ConnectionQuota>,
+    /// `None` unless the client logged in with a SCRAM credential.
+    scram_login: RefCell<Option<ScramLogin>>,
+    /// An AlterUserScramCredentials request awaits its response, which a user who deletes their own
+    /// credential must still get.
+    pub is_altering_users: Cell<bool>,
 }
 
 impl ConnectionActivity {
+    pub(crate) fn watch_login(&self, login: Option<ScramLogin>) {
+        if login.is_some() {
+            self.scram_login.replace(login);
+        }
+    }
+
+    /// Whether the credential with which the client logged in has been deleted.
+    pub(crate) fn check_user_deleted(&self, shard: &Shard) -> bool {
+        (self.scram_login.borrow_mut().as_mut()).is_some_and(|login| login.check_deleted(shard))
+    }
+
     /// Stores the connection's memory quota, so that `end_large_long_polls` can see how much memory its requests hold.
     pub(crate) fn watch_requests(&self, quota: &ConnectionQuota) {
         self.requests.get_or_init(|| quota.clone());
@@ -151,6 +169,8 @@ impl OpenConnections {
             idle_since: Cell::new(Some(now)),
             sending: Sending::new(replies),
             requests: OnceCell::new(),
+            scram_login: RefCell::default(),
+            is_altering_users: Cell::new(false),
         });
         let key = self.present.borrow_mut().insert(presence.clone());
         Entry {
@@ -220,6 +240,15 @@ impl OpenConnections {
                 .map_or(0, ConnectionQuota::used_bytes);
             if held_bytes > UNDISTURBED_REQUEST_BYTES_MAX {
                 presence.sending.replies.end_long_polls();
+            }
+        }
+    }
+
+    /// Closes the connections of deleted users, which may be idle or wait in a long poll.
+    pub(crate) fn close_deleted_users(&self, shard: &Shard) {
+        for (_, activity) in &*self.present.borrow() {
+            if activity.check_user_deleted(shard) && !activity.is_altering_users.get() {
+                activity.closer.close();
             }
         }
     }

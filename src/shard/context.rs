@@ -273,6 +273,12 @@ impl ShardContext {
         self.newest_image.borrow().clone()
     }
 
+    /// Reads `newest_image` without touching its reference count, which all cores share.
+    #[inline]
+    pub fn read_newest_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
+        read(&self.newest_image.borrow())
+    }
+
     /// The image of the committed metadata log on this node. Use it to decide whether a topic exists: the shard's own images may be older, and
     /// they lack a recreated topic until the old topic's directories are gone.
     pub fn committed_image(&self) -> Arc<MetadataImage> {

@@ -424,6 +424,11 @@ impl Shard {
         self.parts.context.newest_image()
     }
 
+    #[inline]
+    pub fn read_newest_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
+        self.parts.context.read_newest_image(read)
+    }
+
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         self.parts.context.committed_image()
     }

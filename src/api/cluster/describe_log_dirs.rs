@@ -18,12 +18,15 @@ use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
-    DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, REPLICA_SHARDS,
-    RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS, WRONG_CLOCK,
+    AUTHORIZER_MISMATCH, DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY,
+    REMOTE_BYTES, REPLICA_SHARDS, RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS,
+    WRONG_CLOCK,
 };
 use corelog_io::blocking;
 use corelog_metadata::Topic;
-use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
+use corelog_metadata::health::{
+    AuthorizerMismatch, DamagedRecords, StoreFault, UnavailableReplica,
+};
 use corelog_metadata::shards::ShardReport;
 use corelog_shard::Removals;
 use corelog_shard::command::{Command, LogSize, Tiers};
@@ -114,6 +117,12 @@ pub fn dispatch(
             }
             if let Some(logs) = cluster.unknown_logs().report() {
                 response = response.with_unknown_tagged_field(UNKNOWN_LOGS, logs.encode().into());
+            }
+            if let Some(mismatch) =
+                AuthorizerMismatch::find(&config.authorizer, context.image().acls())
+            {
+                response = response
+                    .with_unknown_tagged_field(AUTHORIZER_MISMATCH, mismatch.config().into());
             }
         }
         if request.unknown_tagged_fields.contains_key(&REPLICA_SHARDS) {

@@ -47,8 +47,8 @@ pub fn config_resource(
         TOPIC => Ok(ConfigResource::Topic(name.into())),
         BROKER if name.is_empty() => Ok(ConfigResource::AllBrokers),
         BROKER => match name.parse() {
-            Ok(id) => Ok(ConfigResource::Broker(NodeId(id))),
-            Err(_) => Err(ConfigResourceError::BrokerId(name.into())),
+            Ok(id @ 0..) => Ok(ConfigResource::Broker(NodeId(id))),
+            _ => Err(ConfigResourceError::BrokerId(name.into())),
         },
         GROUP if name.is_empty() => Err(ConfigResourceError::EmptyGroupId),
         GROUP => Ok(ConfigResource::Group(name.into())),

@@ -30,8 +30,10 @@ const LOGGED_NAME_CHARS_MAX: usize = 249;
 /// The per-connection state that is checked before a request is dispatched.
 #[derive(Clone)]
 pub struct GateState {
-    /// The cached topic permissions and the rate limit for logging denials. `None` on a broker without an authorizer.
-    remembered: Option<Rc<Remembered>>,
+    /// The cached topic permissions and the rate limit for logging denials.
+    remembered: Rc<Remembered>,
+    /// Whether this broker's own configs have an authorizer.
+    is_configured: bool,
     /// Identifies the consumer group member that last left its group over this connection. Clones of the context need not share this field,
     /// because only `dispatch` uses it, and always on the connection's original context.
     pub(crate) last_leave: LastLeave,
@@ -48,7 +50,8 @@ struct Remembered {
 impl GateState {
     pub fn new(config: &AuthorizerConfig) -> Self {
         Self {
-            remembered: config.is_enabled.then(Rc::default),
+            remembered: Rc::default(),
+            is_configured: config.is_enabled,
             last_leave: LastLeave::default(),
         }
     }
@@ -57,17 +60,20 @@ impl GateState {
     #[must_use]
     pub fn for_new_connection(&self) -> Self {
         Self {
-            remembered: self.remembered.as_ref().map(|_| Rc::default()),
+            remembered: Rc::default(),
+            is_configured: self.is_configured,
             last_leave: LastLeave::default(),
         }
-    }
-
-    pub fn has_authorizer(&self) -> bool {
-        self.remembered.is_some()
     }
 }
 
 impl ApiContext {
+    /// Whether ACLs apply now. Another broker's start can change that for an open connection.
+    pub fn has_authorizer(&self) -> bool {
+        self.gate.is_configured
+            || (self.shard).read_newest_image(|image| image.acls().bind_all_nodes())
+    }
+
     /// Looks up a topic by name, and checks that the client may perform `operation` on it.
     pub fn topic_for(&self, operation: Operation, name: &str) -> Result<Arc<Topic>, ResponseError> {
         let Some(topic) = self.topic(name) else {
@@ -93,9 +99,10 @@ impl ApiContext {
         operation: Operation,
         topic: &Topic,
     ) -> Result<(), ResponseError> {
-        let Some(remembered) = &self.gate.remembered else {
+        if !self.has_authorizer() {
             return Ok(());
-        };
+        }
+        let remembered = &self.gate.remembered;
         let mut topics = remembered.topics.borrow_mut();
         if self.follow_acls(&mut remembered.acls.borrow_mut()) {
             topics.clear();
@@ -114,17 +121,15 @@ impl ApiContext {
         Err(self.deny(operation, resource))
     }
 
-    /// Returns whether the ACL table has changed since `known` was taken, and points `known` at the current one. Always false without an authorizer.
+    /// Returns whether the ACL table has changed since `known` was taken, and points `known` at the current one.
     pub fn follow_acls(&self, known: &mut Weak<Acls>) -> bool {
-        if !self.gate.has_authorizer() {
-            return false;
-        }
-        let image = self.shard.newest_image();
-        let has_changed = known.as_ptr() != Arc::as_ptr(image.acls());
-        if has_changed {
-            *known = Arc::downgrade(image.acls());
-        }
-        has_changed
+        self.shard.read_newest_image(|image| {
+            let has_changed = known.as_ptr() != Arc::as_ptr(image.acls());
+            if has_changed {
+                *known = Arc::downgrade(image.acls());
+            }
+            has_changed
+        })
     }
 
     fn ask_authorizer<T>(&self, question: impl FnOnce(Authorizer<'_>) -> T) -> T {
@@ -139,7 +144,7 @@ impl ApiContext {
 
 impl Gate for ApiContext {
     fn rights_on(&self, resource: Resource<'_>) -> Rights {
-        if !self.gate.has_authorizer() {
+        if !self.has_authorizer() {
             return Rights::ALL;
         }
         self.ask_authorizer(|authorizer| authorizer.rights_on(resource))
@@ -152,14 +157,10 @@ impl Gate for ApiContext {
     fn note_denial(&self, operation: Operation, resource: Resource<'_>) {
         self.shard.metrics().count(Counter::AuthorizationDenials, 1);
         let now = self.shard.clock().monotonic();
-        let Some(remembered) = self
-            .gate
-            .remembered
-            .as_ref()
-            .filter(|state| now >= state.logs_from.get())
-        else {
+        let remembered = &self.gate.remembered;
+        if now < remembered.logs_from.get() {
             return;
-        };
+        }
         remembered.logs_from.set(now + DENIAL_LOG_INTERVAL);
         let (resource_type, name) = resource.type_and_name();
         let name: String = name.chars().take(LOGGED_NAME_CHARS_MAX).collect();

@@ -158,7 +158,7 @@ fn authorize_transaction(context: &ApiContext, request: &Produce<'_>) -> Result<
         .partitions
         .iter()
         .filter_map(|data| RecordBatchHeader::parse(&data.records).ok());
-    if context.gate.has_authorizer() && headers.any(|header| header.attributes.is_transactional()) {
+    if context.has_authorizer() && headers.any(|header| header.attributes.is_transactional()) {
         return Err(context.deny(Operation::Write, Resource::TransactionalId("")));
     }
     Ok(())

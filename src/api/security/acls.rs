@@ -128,7 +128,7 @@ async fn change<Wire, Item: Clone, Done: Send + 'static>(
 }
 
 fn require_authorizer(context: &impl AdminContext) -> Result<(), Refusal> {
-    if context.config().authorizer.is_enabled {
+    if (context.image().acls()).are_enforced(&context.config().authorizer) {
         return Ok(());
     }
     Err((

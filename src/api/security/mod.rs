@@ -5,3 +5,4 @@ pub(crate) mod authorized_operations;
 pub(crate) mod client_quotas;
 pub mod sasl_session;
 pub mod scram_credentials;
+pub mod scram_login;

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
+use super::scram_login::ScramLogin;
 use crate::admin_context::AdminContext;
 use crate::cluster::api_versions;
 use crate::context::ApiContext;
@@ -120,6 +121,8 @@ pub struct Session {
     has_initial_salt: bool,
     established: Option<Established>,
     reauthenticated_at: Option<Monotonic>,
+    /// Set by a login with a SCRAM credential, until the connection takes it.
+    scram_login: Option<ScramLogin>,
 }
 
 enum Exchange {
@@ -152,6 +155,7 @@ impl Session {
             has_initial_salt: false,
             established: None,
             reauthenticated_at: None,
+            scram_login: None,
         }
     }
 
@@ -162,6 +166,10 @@ impl Session {
     /// The user who has logged in. Re-authentication cannot change it.
     pub fn principal(&self) -> Option<&Principal> {
         Some(&self.established.as_ref()?.principal)
+    }
+
+    pub fn take_scram_login(&mut self) -> Option<ScramLogin> {
+        self.scram_login.take()
     }
 
     /// Whether a SaslHandshake has chosen a mechanism, and that mechanism's SASL exchange has not finished yet.
@@ -304,6 +312,8 @@ impl Session {
             Exchange::MechanismChanged => return changed("mechanism"),
         };
         let has_stored_users = context.image().has_had_scram_credential();
+        // Taken before the check, so that a deletion during the check is noticed afterwards.
+        let users = context.image().scram_credentials().clone();
         let is_salt_outdated = std::mem::take(&mut self.has_initial_salt) && has_stored_users;
         let Some(step) = self.check(context, mechanism, login, message).await else {
             return (Answer::Close, Some(LoginError::Busy));
@@ -321,6 +331,11 @@ impl Session {
                 {
                     return changed("principal");
                 }
+                self.scram_login = identity.credential.map(|mechanism| ScramLogin {
+                    principal: identity.principal.clone(),
+                    mechanism,
+                    checked: users,
+                });
                 (
                     send(bytes, self.establish(context, mechanism, identity)),
                     None,

@@ -1,19 +1,25 @@
 //! The broker configs for the authorizer.
 
+use super::broker::BrokerConfig;
 use super::check::Check;
 use super::error::ConfigError;
+use super::overrides::Overrides;
 use super::setting::Setting;
 
+const AUTHORIZER_CLASS: &str = "authorizer.class.name";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const SUPER_USERS: &str = "super.users";
 
 pub(super) const ACL_SETTINGS: &[Setting] = &[
     Setting::boolean("allow.everyone.if.no.acl.found", "false")
-        .doc("Whether everyone may use a resource to which no ACL applies. Otherwise only super.users may."),
+        .doc("Whether everyone may use a resource to which no ACL applies. Otherwise only super.users may. It holds only \
+             while every broker with an authorizer has it."),
     Setting::string("authorizer.class.name", "")
         .high()
         .check(Check::Form(check_class_name))
-        .doc("Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer on every broker to enforce ACLs. If empty, \
-             every client of this broker has full access."),
+        .doc("Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer on every broker to enforce ACLs. Once one \
+             broker has it, all enforce them, until every broker has started with an explicitly empty value."),
     Setting::string("super.users", "")
         .check(Check::Form(check_super_users))
         .doc("Principals that may do everything, whatever the ACLs say, separated by semicolons: User:admin;User:CN=ops,O=example. \
@@ -30,6 +36,9 @@ pub struct AuthorizerConfig {
 }
 
 impl AuthorizerConfig {
+    /// The only supported value of `authorizer.class.name`.
+    pub const CLASS: &str = STANDARD_AUTHORIZER;
+
     pub(super) fn new(
         class_name: &str,
         super_users: &str,
@@ -47,6 +56,36 @@ impl AuthorizerConfig {
             return Err(ConfigError::invalid("super.users", super_users, reason));
         }
         Ok(config)
+    }
+
+    /// Reads the result of [`BrokerConfig::authorizer_declaration`].
+    pub fn from_declaration(configs: &Overrides) -> Option<Self> {
+        let super_users = principals(configs.get(SUPER_USERS).unwrap_or_default());
+        Some(Self {
+            is_enabled: !configs.get(AUTHORIZER_CLASS)?.is_empty(),
+            super_users: super_users.map(str::to_owned).collect(),
+            allows_without_acl: configs.get(ALLOW_EVERYONE) == Some("true"),
+        })
+    }
+}
+
+impl BrokerConfig {
+    /// The authorizer configs that this broker reports to the cluster. `None` if it does not
+    /// mention `authorizer.class.name`, because a missing line must not turn ACLs off.
+    pub fn authorizer_declaration(&self) -> Option<Overrides> {
+        let own = &self.authorizer;
+        let class = if own.is_enabled {
+            STANDARD_AUTHORIZER
+        } else {
+            ""
+        };
+        let configs = [
+            (AUTHORIZER_CLASS, class.to_owned()),
+            (SUPER_USERS, own.super_users.join(";")),
+            (ALLOW_EVERYONE, own.allows_without_acl.to_string()),
+        ];
+        (own.is_enabled || self.is_set_at_start(AUTHORIZER_CLASS))
+            .then(|| configs.into_iter().collect())
     }
 }
 
@@ -74,7 +113,6 @@ fn check_super_users(list: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::BrokerConfig;
 
     fn read(class_name: &str, super_users: &str) -> Result<AuthorizerConfig, String> {
         let settings = [

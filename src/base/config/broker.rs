@@ -175,6 +175,7 @@ impl BrokerConfig {
                 config.tls_settings(&listener.name)?;
             }
         }
+        config.opens_peer_listener(false)?;
         Ok(config)
     }
 

@@ -1,5 +1,6 @@
 //! Decides whether nodes use mutual TLS between them, and with which configs.
 
+use super::broker::BrokerConfig;
 use super::check::parse_list;
 use super::error::ConfigError;
 use super::listener::ListenerConfigs;
@@ -17,6 +18,38 @@ pub struct PeerTlsConfig {
     pub principals: Vec<String>,
     /// `super.users`, without `User:`. They are accepted as nodes only if `principals` is empty, so this list is empty otherwise.
     pub super_users: Vec<String>,
+}
+
+impl BrokerConfig {
+    /// Whether the node may bind its peer listener. It may not if that would bypass the logins of
+    /// its clients. Such a node can only run alone, so this fails if it has peers: in its configs,
+    /// or by `has_other_members` in its metadata.
+    pub fn opens_peer_listener(&self, has_other_members: bool) -> Result<bool, ConfigError> {
+        let chosen = Values::new(self.layers()).text("peer.security.protocol");
+        let is_chosen = chosen.is_some_and(|name| SecurityProtocol::parse(&name).is_some());
+        if self.peer_tls.is_some() || is_chosen || !self.asks_for_login() {
+            return Ok(true);
+        }
+        if !has_other_members && !self.needs_other_nodes() {
+            return Ok(false);
+        }
+        let reason = "clients must log in, but anyone could join the cluster on the peer listener: \
+            set peer.security.protocol=SSL on every node for mutual TLS, or \
+            peer.security.protocol=PLAINTEXT if only nodes can reach that listener";
+        Err(ConfigError::invalid(
+            "peer.security.protocol",
+            "auto",
+            reason.into(),
+        ))
+    }
+
+    /// Whether the configs make this node part of a cluster that it cannot form alone.
+    pub fn needs_other_nodes(&self) -> bool {
+        let cluster = &self.cluster;
+        !(cluster.roles.is_broker() && cluster.roles.may_vote())
+            || cluster.voters.keys().any(|voter| *voter != self.node_id)
+            || !cluster.bootstrap_servers.is_empty()
+    }
 }
 
 /// One of Kafka's two listeners between nodes: controller or inter-broker. Corelog uses one peer listener for both.
@@ -168,7 +201,6 @@ pub(super) fn check_protocol(raw: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::BrokerConfig;
 
     fn peer_tls_of(configs: &str) -> Result<Option<PeerTlsConfig>, String> {
         let configs = format!("ssl.keystore.location=k ssl.truststore.location=t {configs}");

@@ -18,7 +18,8 @@ pub(super) const TLS_SETTINGS: &[Setting] = &[
     ),
     Setting::string("peer.security.protocol", "auto").check(Check::OneOf(&["auto", "PLAINTEXT", "SSL"])).doc(
         "Protocol between nodes. SSL is mutual TLS. auto means SSL if the controller listener or the inter-broker listener uses SSL, \
-         and refuses to start if either uses SASL. Kafka has no such config.",
+         and refuses to start if either uses SASL. If clients log in and auto means no TLS, a single node opens no peer listener, and \
+         any other node refuses to start. Kafka has no such config.",
     ),
     Setting::string("peer.tls.migration", "none").check(Check::OneOf(&["none", "accept", "connect"])).doc(
         "Turns TLS between nodes on in three rolling restarts: accept (accepts both, connects in plaintext), connect (accepts both, \

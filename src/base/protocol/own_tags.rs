@@ -64,6 +64,10 @@ pub const WRONG_CLOCK: i32 = 10_021;
 /// metadata does not know: their number, and the path of the first.
 pub const UNKNOWN_LOGS: i32 = 10_022;
 
+/// A field of the response to a request with `DAMAGED_RECORDS`, if the broker's authorizer configs
+/// differ from the cluster's: the name of the first that differs.
+pub const AUTHORIZER_MISMATCH: i32 = 10_023;
+
 /// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
 /// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Releases from before cluster level (metadata version) 5 ignore the field.
 #[doc(hidden)]

@@ -160,8 +160,14 @@ impl Planner {
                     next_producer_id: it.end,
                 })
                 .collect(),
-            ControllerCommand::Register { broker, .. } => {
-                vec![NodeRecord::BrokerRegistered(registered(image, broker)).into()]
+            ControllerCommand::Register {
+                broker, authorizer, ..
+            } => {
+                let mut records =
+                    vec![NodeRecord::BrokerRegistered(registered(image, broker)).into()];
+                let declare = |configs| image.declare_authorizer(broker.node, configs);
+                records.extend(authorizer.as_ref().and_then(declare));
+                records
             }
             ControllerCommand::RaiseLevel { level, .. } => {
                 feasible([basis.announcements.plan_request(image.nodes(), *level)])
@@ -275,7 +281,7 @@ impl Planner {
             ControllerCommand::AllocateProducerId { reply } => {
                 with(self.next_producer_id(image, outcome), reply)
             }
-            ControllerCommand::Register { broker, reply } => {
+            ControllerCommand::Register { broker, reply, .. } => {
                 with(settle(Ok(registered(image, &broker).epoch), outcome), reply)
             }
             ControllerCommand::RaiseLevel { level, reply, .. } => {

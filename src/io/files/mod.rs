@@ -5,3 +5,4 @@ pub mod checksum_frame;
 pub mod dir;
 pub mod dir_lock;
 pub mod file_error;
+pub mod privacy;

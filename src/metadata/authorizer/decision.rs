@@ -1,7 +1,8 @@
 //! The rights of one client on one resource.
 //!
 //! The first rule that applies decides:
-//! 1. Without an authorizer, and for a super user, everything is allowed.
+//! 1. If neither the node nor the cluster has an authorizer, and for a super user, everything is
+//!    allowed.
 //! 2. If no ACL of any principal applies to the resource, `allow.everyone.if.no.acl.found` decides.
 //! 3. An ACL that denies the operation denies it.
 //! 4. An ACL that allows the operation, or an operation that implies it, allows it.
@@ -11,7 +12,8 @@ use std::net::IpAddr;
 
 use super::host_pattern::HostPattern;
 use crate::{
-    Acl, Acls, MetadataImage, Operation, PatternAcls, PatternType, Permission, ResourceType,
+    Acl, AclPolicy, Acls, MetadataImage, Operation, PatternAcls, PatternType, Permission,
+    ResourceType,
 };
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
@@ -75,6 +77,7 @@ pub fn allows(
 #[derive(Clone, Copy)]
 pub struct Authorizer<'a> {
     pub acls: &'a Acls,
+    /// This node's configs. The cluster's [`AclPolicy`] can make them stricter.
     pub config: &'a AuthorizerConfig,
     pub principal: &'a Principal,
     pub host: IpAddr,
@@ -90,14 +93,24 @@ impl<'a> Authorizer<'a> {
     /// denial for one name holds for the others.
     #[doc(hidden)]
     pub fn rights_on_names(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
+        let cluster = match self.acls.policy() {
+            AclPolicy::Enforced(config) => Some(config),
+            AclPolicy::Undeclared | AclPolicy::Off => None,
+        };
+        let config = cluster
+            .filter(|_| !self.config.is_enabled)
+            .unwrap_or(self.config);
         let is_super_user = |user: &String| user == self.principal.as_str();
-        if !self.config.is_enabled || self.config.super_users.iter().any(is_super_user) {
+        if !self.acls.are_enforced(config) || config.super_users.iter().any(is_super_user) {
             return Rights::ALL;
         }
         let mut patterns = (names.iter())
             .flat_map(|name| self.acls.applying_to(resource_type, name))
             .peekable();
-        if patterns.peek().is_none() && self.config.allows_without_acl {
+        let allows_without_acl = config.is_enabled
+            && config.allows_without_acl
+            && cluster.is_none_or(|cluster| cluster.allows_without_acl);
+        if patterns.peek().is_none() && allows_without_acl {
             return Rights::ALL;
         }
         self.rights_from(patterns)

@@ -6,6 +6,7 @@
 //! Runs on: any thread. The code is pure functions over plain data.
 //! After a crash: nothing here survives, and nothing needs to.
 
+mod authorizers;
 mod can_stop;
 mod clock;
 mod command;
@@ -22,6 +23,7 @@ mod unknown_logs;
 mod uploads;
 mod verdict;
 
+pub use authorizers::AuthorizerMismatch;
 pub use can_stop::{StopReport, can_stop};
 pub use clock::WrongClock;
 #[doc(hidden)]

@@ -36,6 +36,7 @@ pub enum ProblemKind {
     DamagedRecords,
     UnknownLogs,
     WrongClock,
+    AuthorizerMismatch,
     // The following kinds describe what stopping a node would cause.
     QuorumLoss,
     SingleReplica,

@@ -6,7 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::NO_CHANNEL_BINDING;
 use super::keys::{decoy_credential, hash, key_bytes, new_nonce, sign, xor};
-use crate::authenticator::ScramLookup;
+use crate::authenticator::{Identity, ScramLookup};
 use crate::failure::LoginFailure::{self, Malformed};
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
@@ -78,7 +78,7 @@ impl Challenged {
         self,
         message: &[u8],
         lookup: &impl ScramLookup,
-    ) -> Result<(String, Vec<u8>), LoginFailure> {
+    ) -> Result<(Identity, Vec<u8>), LoginFailure> {
         let mechanism = self.mechanism;
         let (signed, proof) = (text_of(message)?.rsplit_once(",p="))
             .and_then(|(signed, proof)| Some((signed, BASE64_STANDARD.decode(proof).ok()?)))
@@ -111,7 +111,10 @@ impl Challenged {
         }
         let signature = sign(mechanism, &self.credential.server_key, &transcript);
         let last = format!("v={}", BASE64_STANDARD.encode(signature));
-        Ok((self.user, last.into_bytes()))
+        Ok((
+            Identity::of_password(&self.user, Some(mechanism)),
+            last.into_bytes(),
+        ))
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The cluster allows what no ACL covers, and each round adds an ACL that denies one topic. So a broker that serves before it has loaded
 //! its ACLs, or with the ACLs of its previous run, answers a request that it must deny.
+//! The last broker lacks the authorizer's configs, and must enforce the cluster's ACLs anyway.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -41,7 +42,9 @@ const QUOTA_KEY: &str = "producer_byte_rate";
 const QUOTA: f64 = 1e6;
 
 pub fn check(stage: &mut Stage) -> Option<()> {
-    for at in 0..stage.machines.len() {
+    let last = stage.machines.len() - 1;
+    let unconfigured = (last > stage.first_broker).then_some(last);
+    for at in (0..=last).filter(|at| Some(*at) != unconfigured) {
         let machine = &mut stage.machines[at];
         machine.set(
             "authorizer.class.name",
@@ -55,6 +58,7 @@ pub fn check(stage: &mut Stage) -> Option<()> {
         change_around_restart(stage, format!("secret-{round}"))?;
     }
     await_healthy(stage)?;
+    expect_denial(stage, last, "secret-0".into(), "ignores the cluster's ACLs")?;
     (0..stage.machines.len()).for_each(|at| stage.lose_power(at));
     await_healthy(stage)?;
     stage.expect(
@@ -82,10 +86,7 @@ fn change_around_restart(stage: &mut Stage, name: String) -> Option<()> {
         stage.kill(at);
     }
     let mut others = (stage.first_broker..stage.machines.len()).filter(|other| *other != at);
-    let (other, restarted) = (
-        stage.machines[others.next()?].broker.address(),
-        stage.machines[at].broker.address(),
-    );
+    let other = stage.machines[others.next()?].broker.address();
     let changed = name.clone();
     let changes = stage
         .world
@@ -100,19 +101,22 @@ fn change_around_restart(stage: &mut Stage, name: String) -> Option<()> {
     } else {
         stage.kill(at);
     }
-    let probe = stage.world.spawn_on(stage.client_host, "probe", move || {
-        first_answer(restarted, name)
+    expect_denial(stage, at, name, "serves before it has loaded its ACLs")
+}
+
+/// Starts the nodes that are down. Fails with `violation` unless node `at` denies the topic.
+fn expect_denial(stage: &mut Stage, at: usize, topic: String, violation: &str) -> Option<()> {
+    let broker = stage.machines[at].broker.address();
+    let probe = (stage.world).spawn_on(stage.client_host, "probe", move || {
+        first_answer(broker, topic)
     });
-    stage.start(at);
     stage.expect("a restarted broker answers", RECOVERS_WITHIN_MS, |stage| {
         stage.start_all();
         probe.is_finished()
     })?;
     let code = probe.join();
     if code != ResponseError::TopicAuthorizationFailed.code() {
-        stage.world.fail(format!(
-            "node {at} serves before it has loaded its ACLs: error code {code}"
-        ));
+        (stage.world).fail(format!("node {at} {violation}: error code {code}"));
     }
     Some(())
 }

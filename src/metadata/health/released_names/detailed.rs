@@ -192,6 +192,7 @@ macro_rules! convert_kinds {
                     | health::ProblemKind::StoreReadOnly
                     | health::ProblemKind::UnknownLogs
                     | health::ProblemKind::WrongClock
+                    | health::ProblemKind::AuthorizerMismatch
                     | health::ProblemKind::LeaderUnavailable
                     | health::ProblemKind::FollowerUnavailable
                     | health::ProblemKind::DamagedRecords => {

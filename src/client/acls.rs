@@ -48,46 +48,7 @@ impl Cluster {
 
     /// The ACLs that `filter` selects, sorted.
     pub fn acls(&mut self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
-        let filter = wire_filter(filter);
-        let request = DescribeAclsRequest::default()
-            .with_resource_type_filter(filter.resource_type_filter)
-            .with_resource_name_filter(filter.resource_name_filter)
-            .with_pattern_type_filter(filter.pattern_type_filter)
-            .with_principal_filter(filter.principal_filter)
-            .with_host_filter(filter.host_filter)
-            .with_operation(filter.operation)
-            .with_permission_type(filter.permission_type);
-        self.ask(&self.contact(), |broker| {
-            let response = if acls_v0::is_needed(broker) {
-                acls_v0::describe(broker, &request)?
-            } else {
-                broker.call(&request)?
-            };
-            broker.refuse_error(
-                ApiKey::DescribeAcls,
-                "the ACLs",
-                response.error_code,
-                response.error_message.as_deref(),
-            )?;
-            let mut acls = Vec::new();
-            for pattern in &response.resources {
-                for entry in &pattern.acls {
-                    let codes = [
-                        pattern.resource_type,
-                        pattern.pattern_type,
-                        entry.operation,
-                        entry.permission_type,
-                    ];
-                    acls.push(decode(
-                        broker,
-                        codes,
-                        [&pattern.resource_name, &entry.principal, &entry.host],
-                    )?);
-                }
-            }
-            acls.sort();
-            Ok(acls)
-        })
+        self.ask(&self.contact(), |broker| describe(broker, filter))
     }
 
     /// Deletes the ACLs that `filter` selects, and returns them sorted.
@@ -127,6 +88,48 @@ impl Cluster {
             Ok(acls)
         })
     }
+}
+
+/// The ACLs that `filter` selects on one broker, sorted.
+pub fn describe(broker: &mut Connection, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
+    let filter = wire_filter(filter);
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(filter.resource_type_filter)
+        .with_resource_name_filter(filter.resource_name_filter)
+        .with_pattern_type_filter(filter.pattern_type_filter)
+        .with_principal_filter(filter.principal_filter)
+        .with_host_filter(filter.host_filter)
+        .with_operation(filter.operation)
+        .with_permission_type(filter.permission_type);
+    let response = if acls_v0::is_needed(broker) {
+        acls_v0::describe(broker, &request)?
+    } else {
+        broker.call(&request)?
+    };
+    broker.refuse_error(
+        ApiKey::DescribeAcls,
+        "the ACLs",
+        response.error_code,
+        response.error_message.as_deref(),
+    )?;
+    let mut acls = Vec::new();
+    for pattern in &response.resources {
+        for entry in &pattern.acls {
+            let codes = [
+                pattern.resource_type,
+                pattern.pattern_type,
+                entry.operation,
+                entry.permission_type,
+            ];
+            acls.push(decode(
+                broker,
+                codes,
+                [&pattern.resource_name, &entry.principal, &entry.host],
+            )?);
+        }
+    }
+    acls.sort();
+    Ok(acls)
 }
 
 fn wire_filter(filter: &AclFilter) -> DeleteAclsFilter {

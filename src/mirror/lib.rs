@@ -1,12 +1,13 @@
 //! Mirroring with equal offsets: `corelog mirror`. The design is in `README.md`.
 //!
-//! Owns: copying batches, configs and group offsets from a source cluster to a target cluster, the
-//! state topic, promotion, and the way back.
+//! Owns: copying ACLs, batches, configs and group offsets from a source cluster to a target
+//! cluster, the state topic, promotion, and the way back.
 //! Must never know: the inside of a broker, flags or terminals. It is a client of both clusters.
 //! Runs on: the calling thread, which it blocks. `run` starts threads of its own.
 //! After a crash: nothing local survives. The position is the target's log end, and the rest is in
 //! the state topic.
 
+mod acls;
 pub mod back;
 mod configs;
 mod copy;

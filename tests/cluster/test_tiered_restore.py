@@ -183,6 +183,14 @@ class TestFromADirectory:
         assert list(TieredTopic(corelog.cluster, "second", None).read([0], 10)[0]) == list(range(10, 30))
         assert "retention.ms=1 " in corelog.run("topic restore second --as third --allow-missing --set retention.ms=1").stderr
 
+    def test_a_renamed_topic_gets_the_acls_of_its_old_name(self, start_cluster, folder, source):
+        acls = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"]
+        corelog = CommandLine(start_cluster(1, [*directory_configs(folder / "guarded"), *acls]))
+        corelog.run("acl add --principal User:ANONYMOUS --topic ord --prefixed --operation All")
+        corelog.run("acl add --principal User:ANONYMOUS --topic orders --operation Read --deny")
+        corelog.run(f"topic restore orders --from file://{folder / 'old'} --as saved")
+        corelog.fails("consume saved --until-end", REFUSED, "TOPIC_AUTHORIZATION_FAILED")
+
     def test_a_cluster_without_a_store_or_a_client_without_rights_is_refused(self, start_cluster, folder, source):
         line = f"topic restore orders --from file://{folder / 'old'}"
         CommandLine(start_cluster(1)).fails(line, REFUSED, "remote.log.storage.system.enable")

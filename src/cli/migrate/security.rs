@@ -50,7 +50,7 @@ pub(super) fn check_acls(acls: &[Acl], findings: &mut Findings) {
         ACLS_TEXT_BYTES_MAX,
     );
     if !acls.is_empty() {
-        let problem = "`corelog mirror` copies no ACLs, and MirrorMaker only some";
+        let problem = "`corelog mirror` and MirrorMaker copy only some ACLs";
         findings.add(Verdict::Differs, Area::Acls, "cluster", problem, RUN_SCRIPT);
     }
     for acl in acls {

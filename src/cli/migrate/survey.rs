@@ -55,7 +55,7 @@ pub(super) fn check_cluster(
 }
 
 /// Lists all ACLs. The list is empty if the cluster has no authorizer.
-pub(super) fn acls(cluster: &mut Cluster) -> Result<Vec<Acl>, ClientError> {
+pub(in crate::cli) fn acls(cluster: &mut Cluster) -> Result<Vec<Acl>, ClientError> {
     match cluster.acls(&AclFilter::default()) {
         Err(error) if error.code() == Some(SECURITY_DISABLED) => Ok(Vec::new()),
         result => result,
@@ -213,8 +213,8 @@ fn missing_api(error: &ClientError) -> Option<String> {
     }
 }
 
-/// No retry helps here. Users, quotas and ACLs are never mirrored, so their absence leaves the
-/// check complete.
+/// No retry helps here. Topics and groups can move without users, quotas and ACLs, so their
+/// absence leaves the check complete.
 fn add_missing_api(api: &str, area: Area, subject: &str, findings: &mut Findings) {
     let (verdict, remedy) = match area {
         Area::Users => (

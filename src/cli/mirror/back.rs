@@ -18,6 +18,7 @@ pub(super) fn run(arguments: &BackArguments) -> Result<Outcome, CliError> {
         topics: common.topics(),
         groups: arguments.groups.clone(),
         allows_deleted_keys: arguments.allow_deleted_keys,
+        skips_acls: arguments.skip_acls,
     };
     let mut shown = Instant::now();
     let returned = back(&options, |record_count| {

@@ -27,7 +27,7 @@ use corelog_mirror::{Endpoint, Pattern};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MirrorCommand {
-    /// Copy topics, their configs and group offsets from the source until SIGTERM or SIGINT.
+    /// Copy topics, their ACLs, configs and group offsets from the source until SIGTERM or SIGINT.
     #[command(after_long_help = help::MIRROR_RUN)]
     Run(RunArguments),
     /// Show each mirror partition's lag and why it has stopped. Exits with 3 if one needs
@@ -79,6 +79,9 @@ pub(super) struct RunArguments {
     /// default.replication.factor if that is higher]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
+    /// Copy no ACLs. Clients that the source denies may then read the copies.
+    #[arg(long)]
+    skip_acls: bool,
     /// Serve Prometheus metrics at http://HOST:PORT/metrics, without a login.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     metrics: Option<HostPort>,
@@ -104,6 +107,9 @@ pub(super) struct BackArguments {
     /// Go back even if the source keeps keys whose tombstones the target has compacted away.
     #[arg(long)]
     allow_deleted_keys: bool,
+    /// Go back even if the source lets clients read that the target denies.
+    #[arg(long)]
+    skip_acls: bool,
     /// Only the groups whose whole id matches, as for --topics [default: as in mirror run]
     #[arg(long, value_name = "REGEX")]
     groups: Option<Pattern>,

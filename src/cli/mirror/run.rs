@@ -53,6 +53,7 @@ pub(super) fn run(arguments: &RunArguments) -> Result<Outcome, CliError> {
         topics: topics.clone(),
         groups: arguments.groups.clone().unwrap_or_default(),
         bytes_per_s: arguments.rate,
+        skips_acls: arguments.skip_acls,
         replication_factor: arguments.replication_factor,
     })?;
     // Until here a signal ends the process at once, since there is nothing to report yet.

@@ -23,6 +23,7 @@ use corelog_client::cluster::Cluster;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::produce::{Acks, Delivery};
 
+use crate::acls::{AclCopy, Stage};
 use crate::error::{MirrorError, listing, some_of};
 use crate::groups::{self, Destination, GroupCopy, Occasion, Records};
 use crate::inventory::{Inventory, MirrorTopics, selected};
@@ -54,6 +55,8 @@ pub struct Options {
     pub groups: Option<Pattern>,
     /// Whether the source may keep keys whose tombstones the target has compacted away.
     pub allows_deleted_keys: bool,
+    /// Whether clients that the target denies may read the returned records on the source.
+    pub skips_acls: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -189,6 +192,9 @@ pub fn back(options: &Options, mut on_progress: impl FnMut(i64)) -> Result<Retur
         }
     }
     let mut obstacles = way.obstacles(&mut partitions, &commits)?;
+    if !options.skips_acls {
+        obstacles.extend(retry(limit, || way.further_readers(&partitions))?);
+    }
     if obstacles.is_empty() && !options.allows_deleted_keys {
         // No tombstone is missing if every offset has a record.
         let shorter = partitions
@@ -393,6 +399,7 @@ impl WayBack {
         let outcome = retry(self.limit, || {
             self.store.refresh(&mut self.target)?;
             let copy = GroupCopy {
+                acls: (&AclCopy::Needless, Stage::Copying),
                 occasion: Occasion::WayBack,
                 groups: &self.groups,
                 topics: &self.mirrors,

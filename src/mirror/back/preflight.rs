@@ -1,4 +1,4 @@
-//! Finds what the source would refuse, before anything is written to it.
+//! Finds what the source would refuse or expose, before anything is written to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,6 +6,7 @@ use corelog_client::acls::Operation;
 
 use super::partition::Returning;
 use super::{OwnCommits, WayBack, plan};
+use crate::acls::Policy;
 use crate::wire::groups::Groups;
 use crate::wire::topics::{self, Creation};
 use crate::wire::{Failure, retry};
@@ -35,6 +36,36 @@ impl WayBack {
         }
         obstacles.extend(refused.into_values());
         Ok(obstacles)
+    }
+
+    /// The source's user may not change ACLs, so the operator must make them agree.
+    pub(super) fn further_readers(
+        &mut self,
+        partitions: &[Returning],
+    ) -> Result<Vec<String>, Failure> {
+        const SKIP: &str = "or pass --skip-acls";
+        let written = partitions.iter().filter(|partition| !partition.is_done());
+        let written = BTreeSet::from_iter(written.map(|partition| &partition.name.topic));
+        if written.is_empty() {
+            return Ok(Vec::new());
+        }
+        let unread = |failure: Failure, side: &str| {
+            let remedy = format!("grant the {side}'s user Describe on the cluster, {SKIP}");
+            failure.about(side).advising(remedy)
+        };
+        let Some(target) =
+            Policy::read(&mut self.target).map_err(|failure| unread(failure, "target"))?
+        else {
+            return Ok(Vec::new());
+        };
+        let source = Policy::read(&mut self.source).map_err(|failure| unread(failure, "source"))?;
+        let exposed = written.into_iter().filter_map(|name| {
+            let reader = target.further_reader(source.as_ref(), name)?;
+            Some(format!(
+                "{name}: the source lets {reader} read it, and the target does not; give both the same ACLs, {SKIP}"
+            ))
+        });
+        Ok(exposed.collect())
     }
 
     fn missing_rights(

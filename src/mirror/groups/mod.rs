@@ -11,9 +11,11 @@ mod pins;
 use std::collections::{BTreeMap, BTreeSet};
 
 use corelog_base::model::{Offset, TopicId};
+use corelog_client::acls::ResourceType;
 use corelog_client::error::ErrorCode;
 use corelog_client::metadata::TopicPartition;
 
+use crate::acls::{AclCopy, Stage};
 use crate::inventory::{MirrorTopics, mirror_configs};
 use crate::pattern::Pattern;
 use crate::state::{self, CopiedCommit, Entry, Key, Store};
@@ -50,6 +52,8 @@ pub(crate) struct GroupCopy<'a> {
     pub(crate) groups: &'a Pattern,
     pub(crate) topics: &'a MirrorTopics,
     pub(crate) store: &'a Store,
+    /// A group gets its ACLs before its commits.
+    pub(crate) acls: (&'a AclCopy, Stage),
     /// Takes a group, a partition and its commit. `None` leaves the commit out.
     pub(crate) locate: &'a dyn Fn(&str, &TopicPartition, Offset) -> Option<Destination>,
 }
@@ -165,6 +169,14 @@ impl GroupCopy<'_> {
                     .failures
                     .push(failure.about(format!("reading group '{id}'"))),
             }
+        }
+        let ((acls, stage), names) = (self.acls, Vec::from_iter(located.keys()));
+        for (id, failure) in acls.protect(to.link(), self.store, ResourceType::Group, &names, stage)
+        {
+            located.remove(&id);
+            outcome
+                .failures
+                .push(failure.about(format!("group '{id}'")));
         }
         let ids = Vec::from_iter(located.keys().cloned());
         let existing = to.read(&ids, Pending::Ignore, is_wanted);

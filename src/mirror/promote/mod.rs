@@ -19,11 +19,12 @@ use serde::Serialize;
 use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
 
+use crate::acls::{AclCopy, Stage};
 use crate::configs::{Subject, Subjects};
 use crate::deletions::Deletions;
 use crate::error::{MirrorError, listing};
 use crate::groups::{self, Destination, GroupCopy, Occasion};
-use crate::inventory::{Inventory, MirrorTopics};
+use crate::inventory::{Inventory, MirrorTopic, MirrorTopics};
 use crate::pattern::Pattern;
 pub use crate::state::AbortedTransaction;
 use crate::state::{Key, Promotion, Store, TopicReport};
@@ -263,18 +264,52 @@ impl Promoter<'_> {
             "the source's configs of these topics could not be read",
             &Vec::from_iter(synced.unread.into_keys()),
         );
-        self.copy_groups(source, &survey.copying, &survey.source_ends)
+        self.copy_acls_and_groups(source, &survey.copying, &survey.source_ends, Stage::Copying)
             .map(drop)
     }
 
-    fn copy_groups(
+    /// Follows the newest mirror of these topics in skipping the ACLs.
+    fn acls(&mut self, source: &mut Link, topics: &MirrorTopics) -> AclCopy {
+        let runs = self.store.runs();
+        let is_skipped = |(name, topic): (&String, &MirrorTopic)| {
+            let run = runs.iter().find(|run| {
+                run.source_cluster == topic.config.source_cluster
+                    && run
+                        .topics
+                        .parse()
+                        .is_ok_and(|pattern: Pattern| pattern.matches(name))
+            });
+            run.is_some_and(|run| run.skips_acls)
+        };
+        if topics.iter().all(is_skipped) {
+            return AclCopy::Needless;
+        }
+        match AclCopy::read(source, &mut self.target, &mut self.store) {
+            // A promotion shows nothing that the copy has not shown.
+            AclCopy::Unenforced(_) => AclCopy::Needless,
+            copy => copy,
+        }
+    }
+
+    fn copy_acls_and_groups(
         &mut self,
         source: &mut Link,
         topics: &MirrorTopics,
         ends: &Offsets,
+        stage: Stage,
     ) -> Result<groups::Outcome, Failure> {
         self.store.refresh(&mut self.target)?;
+        let (acls, layout) = (self.acls(source, topics), self.target.layout()?);
+        let names = Vec::from_iter(topics.keys());
+        topics::none_refused(acls.protect_topics(
+            &mut self.target,
+            &self.store,
+            &layout,
+            &names,
+            stage,
+        ))?;
         let copy = GroupCopy {
+            acls: (&acls, stage),
             occasion: Occasion::Promotion,
             groups: &self.groups,
             topics,
@@ -367,7 +402,7 @@ impl Promoter<'_> {
     ) -> Result<Offsets, Failure> {
         let (layout, mut intact) = (source.layout()?, fenced.clone());
         intact.retain(|name, topic| topic.original(name, &layout).is_ok());
-        let outcome = self.copy_groups(source, &intact, ends)?;
+        let outcome = self.copy_acls_and_groups(source, &intact, ends, Stage::Promotion)?;
         self.result.group_count = outcome.group_count;
         let notes = [
             (

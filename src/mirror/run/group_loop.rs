@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::Shared;
 use super::board::Board;
+use crate::acls::Stage;
 use crate::groups::{Destination, GroupCopy, Occasion};
 use crate::inventory::MirrorTopics;
 use crate::lock;
@@ -54,7 +55,9 @@ fn pass(
     // Commits name their topic, and those of a recreated topic mean other records.
     let layout = source.layout()?;
     topics.retain(|name, topic| topic.original(name, &layout).is_ok());
+    let acls = shared.acls(source, target, store);
     let copy = GroupCopy {
+        acls: (&acls, Stage::Copying),
         occasion: Occasion::Mirroring,
         groups: &shared.options.groups,
         topics: &topics,

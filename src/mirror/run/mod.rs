@@ -10,6 +10,7 @@ mod board;
 mod creation;
 mod group_loop;
 mod planner;
+mod protection;
 mod reporter;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use corelog_base::model::mirror::MirrorState;
 
+use crate::acls::AclCopy;
 use crate::copy::Pace;
 use crate::error::MirrorError;
 use crate::inventory::Inventory;
@@ -45,6 +47,8 @@ pub struct Options {
     pub bytes_per_s: Option<u64>,
     /// `None` uses each source topic's, or the target's `default.replication.factor` if it is higher.
     pub replication_factor: Option<i16>,
+    /// Whether the copies may be readable to clients that the source denies.
+    pub skips_acls: bool,
 }
 
 struct Shared {
@@ -67,6 +71,13 @@ impl Shared {
 
     fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    fn acls(&self, source: &mut Link, target: &mut Link, store: &mut Store) -> AclCopy {
+        if self.options.skips_acls {
+            return AclCopy::Needless;
+        }
+        AclCopy::read(source, target, store)
     }
 
     fn fail(&self, error: MirrorError) {

@@ -9,6 +9,7 @@ use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
 
 use super::board::{Board, TopicEntry};
+use super::protection::Protection;
 use super::{Shared, creation};
 use crate::configs::{self, Subject, Subjects, Synced};
 use crate::copy::{Setup, Task, TopicTask, WorkerHandle};
@@ -48,9 +49,10 @@ pub(super) struct Planner {
     shared: Arc<Shared>,
     source: Link,
     target: Link,
-    /// The state topic at the start, with the reports of the previous process.
+    /// The state topic, with the reports of the previous process and the ACLs that were added.
     store: Store,
     board: Board,
+    protection: Protection,
     configs: Synced,
     configs_due: Instant,
     /// An application may delete a promoted topic, which must not come back as a mirror.
@@ -66,6 +68,7 @@ impl Planner {
             target,
             store,
             board: Board::default(),
+            protection: Protection::default(),
             configs: Synced::default(),
             configs_due: Instant::now(),
             promoted: BTreeSet::new(),
@@ -106,6 +109,7 @@ impl Planner {
             at_source(failure)
         })?;
         check_id(&source, &self.shared.source_cluster)?;
+        self.protect(&source, &inventory.layout);
         if self.create_topics(&source, &inventory)? {
             inventory = self.inventory()?;
             self.update_entries(&inventory);
@@ -120,9 +124,12 @@ impl Planner {
                 }
             }
             let unread = inventory.unread.get(name).map(Problem::at_target);
-            entry.problem = original.err().or(unread);
+            entry.problem = original
+                .err()
+                .or(unread)
+                .or_else(|| self.protection.problems.get(name).cloned());
         }
-        let mut warnings = Vec::new();
+        let mut warnings = self.protection.warnings();
         let confirmed = self
             .sync_configs(&source, &inventory.layout)
             .unwrap_or_else(|failure| {
@@ -182,6 +189,23 @@ impl Planner {
         }
     }
 
+    /// A copy whose original is gone keeps its ACLs, and a promoted topic is the target's own.
+    fn protect(&mut self, source: &Layout, target: &Layout) {
+        let mut names = selected(source, &self.shared.options.topics);
+        names.retain(|name| {
+            !self.promoted.contains(*name)
+                && self.board.topics.get(*name).map_or_else(
+                    || !target.topics.contains_key(*name),
+                    |entry| entry.topic.original(name, source).is_ok(),
+                )
+        });
+        let copy = self
+            .shared
+            .acls(&mut self.source, &mut self.target, &mut self.store);
+        self.protection
+            .renew(&copy, &mut self.target, &self.store, target, &names);
+    }
+
     /// Returns whether a topic was created.
     fn create_topics(&mut self, source: &Layout, inventory: &Inventory) -> Result<bool, PassError> {
         let options = &self.shared.options;
@@ -189,9 +213,12 @@ impl Planner {
         names.retain(|name| {
             !self.board.topics.contains_key(*name) && !self.promoted.contains(*name)
         });
-        let (taken, missing): (Vec<_>, Vec<_>) = names
+        let (taken, mut missing): (Vec<_>, Vec<_>) = names
             .into_iter()
             .partition(|name| inventory.layout.topics.contains_key(*name));
+        let mut unprotected = self.protection.problems.clone();
+        unprotected.retain(|name, _| missing.binary_search(&name).is_ok());
+        missing.retain(|name| !unprotected.contains_key(*name));
         self.board.unmirrored = creation::create(
             &mut self.source,
             &mut self.target,
@@ -201,6 +228,7 @@ impl Planner {
         )
         .map_err(PassError::Retry)?;
         let has_created = self.board.unmirrored.len() < missing.len();
+        self.board.unmirrored.extend(unprotected);
         for name in taken {
             let message = "a topic of this name already exists on the target, and is not a mirror \
                            of this source; delete it there, or leave it out with --topics";

@@ -75,6 +75,7 @@ fn run_report(shared: &Shared, board: &Board, lifetime: Duration) -> RunReport {
     }
     let unmirrored = board.unmirrored.iter().take(UNMIRRORED_MAX);
     RunReport {
+        skips_acls: options.skips_acls,
         source_cluster: shared.source_cluster.clone(),
         source_addresses,
         is_secured: source::is_secured(&options.source),

@@ -24,6 +24,18 @@ pub enum ProblemKind {
     Rejected,
 }
 
+impl ProblemKind {
+    pub(crate) fn of(failure: &Failure) -> Self {
+        if failure.is_denied() {
+            Self::Denied
+        } else if failure.is_retriable {
+            Self::Unavailable
+        } else {
+            Self::Rejected
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub kind: ProblemKind,
@@ -47,14 +59,7 @@ impl Problem {
     }
 
     fn of(failure: &Failure, side: &str) -> Self {
-        let kind = if failure.is_denied() {
-            ProblemKind::Denied
-        } else if failure.is_retriable {
-            ProblemKind::Unavailable
-        } else {
-            ProblemKind::Rejected
-        };
-        Self::new(kind, format!("{side}: {failure}"))
+        Self::new(ProblemKind::of(failure), format!("{side}: {failure}"))
     }
 
     pub(crate) fn truncated(evidence: impl Display) -> Self {

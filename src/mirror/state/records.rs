@@ -1,7 +1,7 @@
 //! The keys and values of the state topic. Readers ignore unknown keys and fields.
 //!
 //! A key names a topic by its id on the target, so a deleted topic's records never apply to a new
-//! topic of the same name.
+//! topic of the same name. Only ACLs go by name, because they come before the topic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,6 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use corelog_base::model::TopicId;
+use corelog_client::acls::ResourceType;
 use corelog_client::time::now;
 
 use super::Problem;
@@ -29,6 +30,8 @@ pub(crate) enum Key<'a> {
     Return(TopicId, i32),
     /// Like `Group`, of a group that was copied back to the source.
     ReturnedGroup(TopicId, &'a str),
+    /// The ACLs that the mirror has added for a topic or a group.
+    Acls(ResourceType, &'a str),
 }
 
 impl Key<'_> {
@@ -53,6 +56,7 @@ impl fmt::Display for Key<'_> {
             Self::Promotion(topic) => write!(f, "{topics}{topic}/promotion"),
             Self::Return(topic, partition) => write!(f, "{topics}{topic}/back/{partition}"),
             Self::ReturnedGroup(topic, group) => write!(f, "{topics}{topic}/back-group/{group}"),
+            Self::Acls(kind, name) => write!(f, "acls/{kind}/{name}"),
         }
     }
 }
@@ -66,6 +70,7 @@ pub(crate) struct RunReport {
     pub(crate) is_secured: bool,
     pub(crate) topics: String,
     pub(crate) groups: String,
+    pub(crate) skips_acls: bool,
     pub(crate) reported_ms: i64,
     /// Without a newer report by this time, the process counts as dead.
     pub(crate) expires_ms: i64,

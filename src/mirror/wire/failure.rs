@@ -71,6 +71,13 @@ impl Failure {
         matches!(self.code, Some(ErrorCode(29..=31)))
     }
 
+    pub(crate) fn advising(self, remedy: impl Display) -> Self {
+        Self {
+            message: format!("{}; {remedy}", self.message),
+            ..self
+        }
+    }
+
     pub(crate) fn about(self, subject: impl Display) -> Self {
         Self {
             message: format!("{subject}: {}", self.message),

@@ -40,6 +40,8 @@ pub(crate) struct TopicLayout {
 pub(crate) struct Layout {
     pub(crate) cluster_id: String,
     pub(crate) brokers: Vec<Address>,
+    /// In the order of `brokers`.
+    pub(super) node_ids: Vec<i32>,
     pub(crate) controller: Option<Address>,
     pub(crate) topics: BTreeMap<String, TopicLayout>,
     /// The topics that came with an error.
@@ -136,6 +138,7 @@ impl From<MetadataResponse> for Layout {
         Self {
             cluster_id: response.cluster_id.unwrap_or_default().to_string(),
             controller: brokers.get(&response.controller_id).cloned(),
+            node_ids: brokers.keys().map(|id| id.0).collect(),
             brokers: brokers.into_values().collect(),
             topics,
             failures,

@@ -165,10 +165,18 @@ impl Link {
 
     /// Sends the request to the first broker that answers.
     pub(crate) fn call_any<R: Request>(&mut self, request: &R) -> Result<R::Response, Failure> {
+        self.ask_any(|broker| broker.call(request))
+    }
+
+    /// Runs `exchange` with the first broker that answers.
+    pub(crate) fn ask_any<T>(
+        &mut self,
+        mut exchange: impl FnMut(&mut Connection) -> Result<T, ClientError>,
+    ) -> Result<T, Failure> {
         let mut failures = BTreeMap::new();
         for _ in 0..self.contacts.len() {
             let contact = self.contacts[0].clone();
-            let failure = match self.call(&contact, request) {
+            let failure = match self.ask(&contact, &mut exchange) {
                 Err(failure) => failure,
                 response => return response,
             };

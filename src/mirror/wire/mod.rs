@@ -6,6 +6,7 @@
 //! Runs on: the calling thread.
 //! After a crash: nothing survives.
 
+pub(crate) mod acls;
 mod failure;
 pub(crate) mod groups;
 mod layout;

@@ -1,5 +1,6 @@
 //! `corelog topic restore`: creates a topic from the objects that a cluster has left in a remote store.
 
+mod acls;
 mod copy;
 mod retention;
 mod schemas;
@@ -63,7 +64,7 @@ pub(in crate::cli) struct RestoreArguments {
     /// Choose among several topics with the same name.
     #[arg(long, value_name = "ID")]
     topic_id: Option<String>,
-    /// Give the restored topic another name.
+    /// Give the restored topic another name, which gets the ACLs of the old one.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
     /// Number of replicas of each partition [default: as before; with too few brokers, it grows to 3 later]
@@ -115,6 +116,7 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     };
     cluster = arguments.cluster.connect()?;
     cluster.restore_topic(&new, trial.encode().into(), true)?;
+    acls::follow_renaming(&mut cluster, name, topic.name.as_str())?;
     // Restore the schemas before the slow copy of the segments, so that no client registers another schema under one of their ids in the meantime.
     let renaming = Renaming {
         from: name,

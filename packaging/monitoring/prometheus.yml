@@ -13,3 +13,8 @@ scrape_configs:
     static_configs:
       # The admin.listener of every node, including nodes that are only controllers. By default it accepts only local connections.
       - targets: ["one.example:9644", "two.example:9644", "three.example:9644"]
+    # For a cluster with logins. With ACLs, the user needs:
+    #   corelog acl add --principal User:prometheus --operation Describe --cluster --topic '*' --group '*'
+    #scheme: https
+    #tls_config: {ca_file: /etc/prometheus/corelog-ca.crt}
+    #basic_auth: {username: prometheus, password_file: /etc/prometheus/corelog.password}

@@ -64,6 +64,10 @@ class TestChartValues:
             ("exclusiveCores=true", "resources.requests.cpu"),
             ("external.enabled=true", "external.host"),
             ("external.enabled=true,external.hosts={a,b}", "external.hosts"),
+            ("external.enabled=true,external.hosts={a,b,c}", "--set external.withoutLogin=true"),
+            ("external.enabled=true,external.hosts={a,b,c},tls.secretName=t", "withoutLogin"),
+            ("external.enabled=true,external.hosts={a,b,c},external.loadBalancerSourceRanges={10.0.0.0/8,::/0}", "withoutLogin"),
+            ("external.enabled=true,external.type=NodePort,external.loadBalancerSourceRanges={10.0.0.0/8}", "withoutLogin"),
             ("tieredStorage.url=bucket", "tieredStorage/url"),
             ("tieredStorage.secretName=keys", "tieredStorage.url"),
             ("scaling.throttle=fast", "throttle"),
@@ -98,8 +102,28 @@ class TestChartValues:
         for part in ('replacement: "corelog/default/corelog"', "scheme: https", "basicAuth", "CorelogPartitionsOffline", "corelog.json"):
             assert part in text
 
+    @pytest.mark.parametrize(
+        ("flags", "scheme", "logs_in"),
+        [
+            ("sasl.secretName=s", "http", True),
+            ("tls.secretName=t", "https", False),
+            (r"tls.secretName=t,sasl.secretName=s,config.admin\.security\.protocol=PLAINTEXT", "http", False),
+        ],
+    )
+    def test_prometheus_and_the_probes_follow_the_admin_listener(self, helm, flags, scheme, logs_in):
+        done = helm("template", "corelog", f"--set=prometheus.podMonitor=true,{flags}")
+        [endpoint] = objects(done, "PodMonitor")[0]["spec"]["podMetricsEndpoints"]
+        assert (endpoint["scheme"], "basicAuth" in endpoint, len(objects(done, "Secret"))) == (scheme, logs_in, logs_in)
+        [broker] = objects(done, "StatefulSet")[0]["spec"]["template"]["spec"]["containers"]
+        assert broker["readinessProbe"]["httpGet"]["scheme"] == scheme.upper()
+
+    @pytest.mark.parametrize("flag", ["sasl.secretName=s", "external.withoutLogin=true", "external.loadBalancerSourceRanges={10.0.0.0/8}"])
+    def test_a_login_or_one_value_admits_external_clients(self, helm, flag):
+        done = helm("template", "corelog", f"--set=external.enabled=true,external.hosts={{a,b,c}},{flag}")
+        assert [service["spec"].get("type") for service in objects(done, "Service")].count("LoadBalancer") == 3
+
     def test_each_load_balancer_gets_its_brokers_annotations(self, helm):
-        external = {"enabled": True, "host": "k{id}.example", "annotations": {"dns": "k{id}.example"}}
+        external = {"enabled": True, "withoutLogin": True, "host": "k{id}.example", "annotations": {"dns": "k{id}.example"}}
         text = helm("template", "corelog", "--show-only=templates/services.yaml", values={"external": external}).stdout
         assert text.count("type: LoadBalancer") == 3 and '{"dns":"k2.example"}' in text
 

@@ -260,6 +260,12 @@ CASES = {
         shards("oldest_open_transaction_age_seconds", "0+60x40", 5),
         shards("oldest_open_transaction_age_seconds", "0x24 0+60x15", "0+60x30 0x9"),
     ),
+    "CorelogSeriesHidden": Case(
+        "corelog: ACLs hide the series of some topics or groups from Prometheus",
+        CLUSTER,
+        nodes("series_hidden", 0, 1, 1),
+        nodes("series_hidden", 0, 0, 0),
+    ),
     "CorelogUploadsStalled": Case(
         "a: an upload to the remote store has been due for 40m 0s",
         NODE,

@@ -291,6 +291,14 @@ groups:
           summary: "{{ $labels.instance }} omits {{ $value }} {{ $labels.kind }} series because of metrics.series.max"
           runbook: docs/operations.md#missing-metrics
 
+      - alert: CorelogSeriesHidden
+        expr: max by (job) (corelog_series_hidden) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: ACLs hide the series of some topics or groups from Prometheus"
+          runbook: docs/operations.md#missing-metrics
+
   - name: corelog-tiered-storage
     rules:
       - alert: CorelogUploadsStalled

@@ -97,6 +97,8 @@ networkPolicy:
 # A Service for each broker, for clients outside Kubernetes.
 external:
   enabled: null
+  # Needed without `sasl`, unless loadBalancerSourceRanges limits the addresses. Whoever reaches a Service can then read and delete all data.
+  withoutLogin: false
   # LoadBalancer or NodePort.
   type: LoadBalancer
   # The advertised host, in which {id} stands for the node id. With NodePort, the default is the node's IP address.

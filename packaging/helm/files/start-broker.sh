@@ -77,6 +77,12 @@ needs_host_principal() {
         ! grep -q '^peer\.principals=' /etc/corelog/chart/server.properties
 }
 
+# A console without a login refuses unknown host names, and the broker does not know the bootstrap Service's. Earlier images lack the config.
+needs_allowed_hosts() {
+    [[ ! -v KAFKA_ADMIN_ALLOWED_HOSTS ]] && ! grep -q '^admin\.allowed\.hosts=' /etc/corelog/chart/server.properties &&
+        [[ $(corelog config) == *admin.allowed.hosts* ]]
+}
+
 bracketed() {
     if [[ $1 == *:* ]]; then echo "[$1]"; else echo "$1"; fi
 }
@@ -99,6 +105,7 @@ fi
 configs=("node.id=$id" "log.dirs=$LOG_DIRS" "listeners=$listeners" "advertised.listeners=$advertised")
 configs+=("peer.listener=$any:9093" "advertised.peer.listener=$host:9093" "admin.listener=$any:9644")
 [[ ! -v REGISTRY_PORT ]] || configs+=("schema.registry.listener=$any:$REGISTRY_PORT")
+! needs_allowed_hosts || configs+=("admin.allowed.hosts=$CHART_NAME.$CHART_NAMESPACE,$CHART_NAME.${BROKER_DOMAIN#*.}")
 ! needs_host_principal || configs+=("peer.principals=User:DNS:*.$BROKER_DOMAIN")
 
 [[ $RACK_SOURCE != node ]] || RACK=$(</run/corelog/rack)

@@ -52,8 +52,13 @@ labels: {{- include "corelog.labels" . | nindent 2 }}
 {{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
+{{/* Only the operator's own config gives the admin listener less than the clients' protocol. */}}
+{{- define "corelog.adminProtocol" -}}
+{{ get .Values.config "admin.security.protocol" | default (include "corelog.protocol" .) | upper }}
+{{- end }}
+
 {{- define "corelog.adminScheme" -}}
-{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}
+{{ if hasSuffix "SSL" (include "corelog.adminProtocol" .) }}https{{ else }}http{{ end }}
 {{- end }}
 
 {{- define "corelog.peerSecret" -}}

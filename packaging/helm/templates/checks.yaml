@@ -18,7 +18,7 @@
   "listeners" "external" "advertised.listeners" "external" "listener.security.protocol.map" "tls and sasl"
   "inter.broker.listener.name" "peerTls" "security.inter.broker.protocol" "peerTls" "peer.security.protocol" "peerTls"
   "peer.listener" "the pod's name" "advertised.peer.listener" "the pod's name" "admin.listener" "the pod's address"
-  "admin.security.protocol" "tls and sasl" "schema.registry.listener" "schemaRegistry" -}}
+  "schema.registry.listener" "schemaRegistry" -}}
 {{- if $values.sasl.secretName -}}
   {{- $_ := set $owners "super.users" "sasl.superUsers" -}}
 {{- end -}}
@@ -66,6 +66,12 @@
     {{- $problems = append $problems (printf "external.hosts: needs a host for each of the %v brokers" $values.replicas) -}}
   {{- else if and (eq .type "LoadBalancer") (not .hosts) (not (contains "{id}" .host)) -}}
     {{- $problems = append $problems "external.host: each load balancer needs its own name, such as kafka-{id}.example.com" -}}
+  {{- end -}}
+  {{- /* A node port ignores the ranges, and a range of length 0 is every address. */ -}}
+  {{- $isLimited := and (eq .type "LoadBalancer") .loadBalancerSourceRanges (not (regexMatch `/0+ *"` (toJson .loadBalancerSourceRanges))) -}}
+  {{- if and .enabled (not $values.sasl.secretName) (not $isLimited) (not .withoutLogin) -}}
+    {{- $advice := "set sasl.secretName, or accept that with --set external.withoutLogin=true" -}}
+    {{- $problems = append $problems (print "external.enabled: would publish the brokers to every address without a login; " $advice) -}}
   {{- end -}}
 {{- end -}}
 

@@ -27,7 +27,8 @@ spec:
         {{- if $.Values.tls.caKey }}
         ca: {secret: {name: {{ . | quote }}, key: {{ $.Values.tls.caKey | quote }}}}
         {{- end }}
-      {{- with $.Values.sasl.secretName }}
+      {{- end }}
+      {{- with hasPrefix "SASL" (include "corelog.adminProtocol" .) | ternary .Values.sasl.secretName "" }}
       basicAuth:
         username: {name: {{ $name }}-scraper, key: username}
         password: {name: {{ . | quote }}, key: password}
@@ -40,7 +41,6 @@ metadata:
   {{- include "corelog.metadata" $ | nindent 2 }}
 data:
   username: {{ b64enc $.Values.sasl.username }}
-      {{- end }}
       {{- end }}
 {{- end }}
 {{- if .Values.prometheus.rules }}

@@ -38,7 +38,8 @@ class SecuredGroup(BrokerGroup):
         brokers: list[SecuredBroker] = []
         for node, address in peers.items():
             (folder / f"node-{node}").mkdir()
-            quorum = [f"node.id={node}", f"peer.listener={address}", "peer.security.protocol=PLAINTEXT", f"controller.quorum.voters={voters}"]
+            quorum = [f"node.id={node}", f"peer.listener={address}", f"controller.quorum.voters={voters}"]
+            quorum.append("peer.security.protocol=PLAINTEXT")
             brokers.append(SecuredBroker(binary, folder / f"node-{node}", [*settings, *quorum], brokers[0] if brokers else None))
         self.first, self.members = brokers[0], [*brokers]
         self.name, self.bootstrap = self.first.name, self.first.bootstrap

@@ -122,15 +122,22 @@ impl Access {
         path: &str,
         header: Option<HeaderValue>,
     ) -> Result<Viewer, Refusal> {
-        let view = self
-            .cluster
-            .view()
-            .filter(|_| self.readiness.phase() >= Phase::Ready);
+        let view = self.cluster.view();
+        let mut config = self.authorizer.clone();
+        // A starting node shows its viewer no image, from which the cluster's policy would follow.
+        let is_ready = self.readiness.phase() >= Phase::Ready;
+        if !is_ready
+            && view
+                .as_ref()
+                .is_some_and(|view| view.image.acls().bind_all_nodes())
+        {
+            Arc::make_mut(&mut config).is_enabled = true;
+        }
         let mut viewer = Viewer {
             principal: None,
             host: peer.address.ip().to_canonical(),
-            config: self.authorizer.clone(),
-            image: view.map(|view| view.image.clone()),
+            config,
+            image: view.filter(|_| is_ready).map(|view| view.image.clone()),
         };
         if is_probe(path) || path == console::STYLE_PATH {
             return Ok(viewer);

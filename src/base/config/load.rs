@@ -493,8 +493,10 @@ impl Given {
             .iter()
             .any(|listener| listener.protocol != SecurityProtocol::Plaintext);
         let peer = &config.cluster.peer_listener;
+        let is_bound = config.opens_peer_listener(false) == Ok(true);
+        let is_exposed = is_secured && is_bound && !peer.is_loopback();
         match &config.peer_tls {
-            None if is_secured && !peer.is_loopback() => self.warnings.push(format!(
+            None if is_exposed => self.warnings.push(format!(
                 "the peer listener {peer} has no TLS, so anyone who reaches it can read and change all data; set \
                  peer.security.protocol=SSL"
             )),

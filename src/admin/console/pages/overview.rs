@@ -113,6 +113,13 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     if let Some(clock) = watch.clock().fault() {
         health.add_wrong_clock(node, clock);
     }
+    let config = &context.console.node.config;
+    if let Some(view) = watch.view().filter(|_| config.cluster.roles.is_broker())
+        && let Some(mismatch) =
+            health::AuthorizerMismatch::find(&config.authorizer, view.image.acls())
+    {
+        health.add_authorizer_mismatch(node, mismatch);
+    }
     health::allow_for_own_fault(node, &faults, &mut health.problems);
     let flags = context.connection_flags();
     health::add_connection_flags(&flags, &mut health.problems);

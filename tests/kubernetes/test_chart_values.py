@@ -96,6 +96,10 @@ class TestChartValues:
 
         assert pod() == pod("--set=replicas=7") != pod(r"--set=config.num\.partitions=2")
 
+    @pytest.mark.parametrize(("values", "turns_off"), [({}, False), ({"sasl": {"secretName": ""}}, True)])
+    def test_acls_are_turned_off_only_with_the_logins_by_name(self, helm, values, turns_off):
+        assert ("authorizer.class.name=\n" in helm("template", "corelog", values=values).stdout) == turns_off
+
     def test_prometheus_gets_a_job_that_the_rules_match_and_the_credentials(self, helm):
         values = {"prometheus": dict.fromkeys(["podMonitor", "rules", "dashboard"], True), "tls": {"secretName": "t"}}
         text = helm("template", "corelog", "--show-only=templates/prometheus.yaml", values=values | {"sasl": {"secretName": "s"}}).stdout

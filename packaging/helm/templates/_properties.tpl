@@ -29,6 +29,9 @@
   {{- $_ := set $configs "sasl.scram.initial.users.file" "/run/corelog/users.properties" -}}
   {{- $_ := set $configs "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
   {{- $_ := set $configs "super.users" (prepend .Values.sasl.superUsers (printf "User:%s" .Values.sasl.username) | join ";") -}}
+{{- else if kindIs "string" .Values.sasl.secretName -}}
+  {{- /* The operator has turned the logins off. Without this line, the cluster's ACLs would deny every client. */ -}}
+  {{- $_ := set $configs "authorizer.class.name" "" -}}
 {{- end -}}
 {{- with .Values.tieredStorage.url -}}
   {{- $_ := set $configs "remote.log.storage.system.enable" true -}}

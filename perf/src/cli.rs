@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
-use corelog_client::security::SecurityArguments;
 
 use crate::commands::capture::CaptureArgs;
 use crate::commands::commits::CommitsArgs;
@@ -16,6 +15,7 @@ use crate::commands::rerun::RerunArgs;
 use crate::commands::series::VersusArgs;
 use crate::commands::sizing::SizeArgs;
 use crate::commands::unit_costs::UnitCostsArgs;
+use crate::commands::worker::WorkerArgs;
 use crate::input::quantity::{self, Bytes};
 use crate::results::compare::{self, FailOn};
 use crate::setup::run_flags::RunArgs;
@@ -129,16 +129,6 @@ pub struct NullBrokerArgs {
 }
 
 #[derive(Args)]
-pub struct WorkerArgs {
-    /// Address to listen on, such as 0.0.0.0:9096. Use it only on a trusted network: any client that connects can direct load at any
-    /// address, with this worker's credentials. A run sends no credentials, so give each worker its own TLS and SASL flags
-    #[arg(long)]
-    pub listen: SocketAddr,
-    #[command(flatten)]
-    pub security: SecurityArguments,
-}
-
-#[derive(Args)]
 pub struct BaselineArgs {
     /// Directory on the disk to measure
     #[arg(long, default_value = ".")]
@@ -168,10 +158,9 @@ mod tests {
 
     #[test]
     fn the_command_reference_matches_the_definitions() {
-        let security = command_reference::SharedFlags::of::<SecurityArguments>(
-            "TLS and SASL flags",
-            Some("TLS and SASL"),
-        );
+        let security = command_reference::SharedFlags::of::<
+            corelog_client::security::SecurityArguments,
+        >("TLS and SASL flags", Some("TLS and SASL"));
         let program = <Cli as clap::CommandFactory>::command();
         command_reference::check("../docs/command-reference.md", program, &[security]);
     }

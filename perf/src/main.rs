@@ -16,10 +16,11 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
+use corelog_client::security::without_quoted_secret;
 use corelog_perf_engine::{kafka, load, probe};
 
 use crate::baseline::BaselinePlan;
-use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs, WorkerArgs};
+use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs};
 use crate::commands::capture::{self, CaptureArgs};
 use crate::commands::commits::{self, CommitsArgs};
 use crate::commands::local::{self, LocalArgs, LocalError};
@@ -29,7 +30,7 @@ use crate::commands::run::{self, Finished};
 use crate::commands::series::{self, Series, SeriesError, Subcommand, VersusArgs};
 use crate::commands::sizing::{self, SizeArgs};
 use crate::commands::unit_costs::{self, UnitCostsArgs};
-use crate::commands::worker::Worker;
+use crate::commands::worker::{Scope, Worker, WorkerArgs};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::null_broker::NullBroker;
@@ -49,7 +50,13 @@ const EXIT_USAGE: u8 = 2;
 const EXIT_FAILED: u8 = 1;
 
 fn main() -> ExitCode {
-    execute(Cli::parse().command, std::env::args().collect())
+    let argv: Vec<_> = std::env::args_os()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    match Cli::try_parse() {
+        Ok(cli) => execute(cli.command, argv),
+        Err(error) => without_quoted_secret(error, &argv).exit(),
+    }
 }
 
 fn execute(command: Command, argv: Vec<String>) -> ExitCode {
@@ -437,7 +444,7 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
                     EXIT_USAGE,
                     &"the report's command line is not that of its measurement",
                 ),
-                Err(error) => fail(EXIT_USAGE, &error),
+                Err(error) => fail(EXIT_USAGE, &without_quoted_secret(error, &argv)),
             };
         }
         Err(error) => return fail(EXIT_USAGE, &error),
@@ -447,15 +454,6 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
     {
         // Drop `--binary`, so that a stored report cannot choose a program to execute.
         let argv = rerun::without(argv, &["--binary"]);
-        if argv
-            .iter()
-            .any(|word| word.ends_with(report::provenance::HIDDEN))
-        {
-            return fail(
-                EXIT_USAGE,
-                &"the report omits a secret of its command line; run that command again with the secret",
-            );
-        }
         match Cli::try_parse_from(&argv).map(|cli| cli.command) {
             Ok(Command::Local(mut again)) => {
                 again.run.embedding.client_file_use = ClientFileUse::Recorded;
@@ -538,14 +536,12 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
         Ok(interrupt) => interrupt,
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    let _security = match arguments
-        .security
-        .load_and_warn(|warning| eprintln!("{warning}"))
-    {
-        Ok(security) => SecurityScope::enter(security),
+    let (security, scope) = match Scope::of(arguments) {
+        Ok(loaded) => loaded,
         Err(error) => return fail(EXIT_USAGE, &error),
     };
-    let worker = match Worker::start(arguments.listen) {
+    let _security = SecurityScope::enter(security);
+    let worker = match Worker::start(arguments.listen, scope) {
         Ok(worker) => worker,
         Err(error) => return fail(EXIT_FAILED, &error),
     };

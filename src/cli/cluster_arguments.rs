@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use corelog_client::bootstrap::with_default_port;
+use corelog_client::bootstrap::{with_default_port, without_login};
 use corelog_client::cluster::Cluster;
 use corelog_client::connection::ClientOptions;
 use corelog_client::error::ClientError;
@@ -36,7 +36,9 @@ pub(super) struct ClusterArguments {
         short,
         value_name = "HOST[:PORT]",
         env = "CORELOG_BOOTSTRAP",
-        value_delimiter = ','
+        hide_env_values = true,
+        value_delimiter = ',',
+        value_parser = without_login
     )]
     bootstrap: Vec<String>,
     /// How long to wait for the cluster without progress, retries included, such as 500ms or 1m [default: 10s; after they have started,

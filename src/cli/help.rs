@@ -89,7 +89,7 @@ Examples:
 
 pub(super) const SCHEMA: &str = "\
 These commands use Confluent's REST API, so they also work against other registries. A user and password are sent with HTTP basic authentication, \
-and a token as a bearer token. A URL without a scheme uses https if any TLS flag is set.
+and a token as a bearer token: only if the registry asks, and only over https or to loopback. A URL without a scheme uses https if any TLS flag is set.
 
 `register` and `check` exit with 3 if the schema is invalid or incompatible, and with 1 if the registry is unreachable or refuses for another reason. \
 In JSON, result is registered, compatible, incompatible or invalid, and messages has the reasons. `show` prints only the schema, so you can redirect \

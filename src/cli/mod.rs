@@ -57,13 +57,14 @@ use escape::{controls_terminal, printable, printable_json, printable_lines};
 use exit::{CliError, Outcome};
 use log_dump::{DumpError, DumpOptions};
 
+use corelog_client::security::without_quoted_secret;
 use corelog_client::time;
 
 /// The program's entry point: parses the arguments, runs the subcommand, and prints any error to stderr.
 pub fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
-        Err(error) => return refuse_arguments(&error),
+        Err(error) => return refuse_arguments(error),
     };
     match run(arguments.command) {
         Ok(outcome) => {
@@ -79,8 +80,12 @@ pub fn main() -> ExitCode {
 
 /// Prints clap's usage error with control characters escaped. clap echoes an invalid argument verbatim, and a script may have passed an
 /// untrusted name.
-fn refuse_arguments(error: &clap::Error) -> ExitCode {
-    let is_plain = env::args_os().all(|word| !word.to_string_lossy().contains(controls_terminal));
+fn refuse_arguments(error: clap::Error) -> ExitCode {
+    let argv: Vec<_> = env::args_os()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    let error = without_quoted_secret(error, &argv);
+    let is_plain = argv.iter().all(|word| !word.contains(controls_terminal));
     if is_plain || !error.use_stderr() {
         error.exit();
     }

@@ -8,7 +8,6 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use super::exit::CliError;
-use corelog_client::error::ClientError;
 use corelog_client::security::{Security, SecurityArguments, SecurityFailure};
 use corelog_registry::{CallError, Client, Method, path_segment};
 use corelog_schema::Schema;
@@ -49,31 +48,40 @@ impl RegistryFlag {
         self.registry.is_some()
     }
 
-    pub(super) fn open(&self, security: &Security, timeout: Duration) -> Registry {
+    pub(super) fn open(
+        &self,
+        security: &Security,
+        timeout: Duration,
+    ) -> Result<Registry, CliError> {
         let urls = self
             .registry
             .clone()
             .or_else(|| env::var(URL_VARIABLE).ok().filter(|urls| !urls.is_empty()));
-        let urls = urls.as_deref().unwrap_or(URL_DEFAULT).split(',');
-        Registry {
-            clients: urls
-                .map(|url| Client::new(url.trim(), security, timeout))
-                .collect(),
+        let urls = urls
+            .as_deref()
+            .unwrap_or(URL_DEFAULT)
+            .trim_matches(',')
+            .split(',');
+        let clients: Result<_, _> = urls
+            .map(|url| Client::new(url.trim(), security, timeout))
+            .collect();
+        Ok(Registry {
+            clients: clients.map_err(|error| CliError::Input(format!("--registry: {error}")))?,
             current: 0,
             timeout,
             has_answered: false,
-        }
+        })
     }
 
     pub(super) fn open_with_flags(
         &self,
         flags: &SecurityArguments,
         timeout: Duration,
-    ) -> Result<Registry, ClientError> {
+    ) -> Result<Registry, CliError> {
         let security = flags
             .load_and_warn(super::print_notice)
             .map_err(|error| SecurityFailure::from(error).at(""))?;
-        Ok(self.open(&security, timeout))
+        self.open(&security, timeout)
     }
 }
 

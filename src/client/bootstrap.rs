@@ -21,6 +21,14 @@ pub fn with_default_port(address: &str) -> String {
     }
 }
 
+/// Refuses `USER:PASSWORD@HOST`, because errors and reports quote the addresses.
+pub fn without_login(addresses: &str) -> Result<String, &'static str> {
+    if addresses.contains('@') {
+        return Err("a broker's address takes no login; pass --sasl-username or --command-config");
+    }
+    Ok(addresses.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::rest::MEDIA_TYPE;
 use crate::state::subject::{self, DEFAULT_CONTEXT};
 use corelog_base::checked_json;
-use corelog_client::security::Security;
+use corelog_client::security::{HttpClient, HttpError, Security, UrlError};
 use corelog_schema::framing::SchemaName;
 use corelog_schema::{Format, Reference, Schema, SchemaError, Source};
 
@@ -56,29 +56,26 @@ struct SchemaResponse {
 
 #[derive(Clone, Debug)]
 pub struct Client {
-    url: String,
-    agent: ureq::Agent,
-    security: Security,
+    http: HttpClient,
 }
 
 impl Client {
     /// Creates a client with the trust store, certificate and login of `security`. A `url` without a scheme gets `https://` if `security` uses TLS.
-    pub fn new(url: &str, security: &Security, timeout: Duration) -> Self {
+    pub fn new(url: &str, security: &Security, timeout: Duration) -> Result<Self, UrlError> {
         let scheme = match (url.contains("://"), security.protocol().uses_tls()) {
             (true, _) => "",
             (false, true) => "https://",
             (false, false) => "http://",
         };
-        Self {
-            url: format!("{scheme}{}", url.trim_end_matches('/')),
-            agent: security.http_agent(timeout),
-            security: security.clone(),
-        }
+        let url = format!("{scheme}{}", url.trim_end_matches('/')).parse()?;
+        Ok(Self {
+            http: HttpClient::new(url, security, timeout),
+        })
     }
 
     fn unusable(&self, reason: impl ToString) -> CallError {
         CallError::Unreachable {
-            url: self.url.clone(),
+            url: self.http.url().to_string(),
             reason: reason.to_string(),
         }
     }
@@ -97,29 +94,19 @@ impl Client {
                 Method::Put => "PUT",
                 Method::Delete => "DELETE",
             })
-            .uri(format!("{}{path}", self.url))
             .header("Accept", MEDIA_TYPE);
-        if let Some(login) = self
-            .security
-            .http_authorization()
-            .map_err(|error| self.unusable(error))?
-        {
-            request = request.header("Authorization", login.expose());
+        if body.is_some() {
+            request = request.header("Content-Type", MEDIA_TYPE);
         }
-        let sent = match body {
-            Some(body) => (request
-                .header("Content-Type", MEDIA_TYPE)
-                .body(body.to_string()))
-            .map(|request| self.agent.run(request)),
-            None => request.body(()).map(|request| self.agent.run(request)),
-        };
-        let mut response =
-            (sent.map_err(|error| self.unusable(error))?).map_err(|error| match error {
-                ureq::Error::Protocol(_) if self.url.starts_with("http://") => self.unusable(
-                    format!("{error}; if the registry uses TLS, its URL must start with https://"),
-                ),
-                _ => self.unusable(error),
-            })?;
+        let request = request.body(body.map(Value::to_string).unwrap_or_default());
+        let request = request.map_err(|error| self.unusable(error))?;
+        let mut response = self.http.send(path, request).map_err(|error| match error {
+            HttpError::Transport(ureq::Error::Protocol(_)) if !self.http.url().uses_tls() => self
+                .unusable(format!(
+                    "{error}; if the registry uses TLS, its URL must start with https://"
+                )),
+            _ => self.unusable(error),
+        })?;
         let bytes = response
             .body_mut()
             .with_config()

@@ -168,7 +168,7 @@ def test_json_that_is_nested_inside_strings_does_not_crash_the_tools(binary, fol
 
     class Server(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
-            self.send_response(200)
+            self.send_response(401 if self.path.startswith("/asks") else 200)
             self.end_headers()
             self.wfile.write(nested)
 
@@ -184,7 +184,7 @@ def test_json_that_is_nested_inside_strings_does_not_crash_the_tools(binary, fol
         assert "--type" in run(binary, "schema", "check", "a", folder / "schema.txt", *flags, code=2)
         login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER", f"sasl.oauthbearer.token.endpoint.url={flags[1]}"]
         (folder / "login").write_text("\n".join([*login, "sasl.oauthbearer.client.id=a", "sasl.oauthbearer.client.secret=b"]))
-        assert "access_token" in run(binary, "schema", "list", *flags, "--command-config", folder / "login", code=1)
+        assert "access_token" in run(binary, "schema", "list", "--registry", f"{flags[1]}/asks", "--command-config", folder / "login", code=1)
         server.shutdown()
 
 
@@ -224,7 +224,7 @@ def test_a_schema_that_needs_too_much_time_is_refused(start_cluster):
 
 @pytest.mark.long
 def test_the_tools_log_in_and_the_console_hides_the_schemas_of_others(binary, folder):
-    with LocalCluster(binary, folder, 1, [ON, VISIBLE, "admin.security.protocol=SASL_SSL"], flags=["--secure"]) as cluster:
+    with LocalCluster(binary, folder, 1, [ON, VISIBLE], flags=["--secure"]) as cluster:
         authority, password = folder / "security/ca.crt", folder / "password"
         password.write_text("secret")
         admin = ["--command-config", folder / "client.properties"]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use corelog_client::security::SecurityArguments;
 
 use crate::results::collection::{self, COMMITS, REPRODUCE};
-use crate::results::report::provenance::HIDDEN;
+use crate::results::report::provenance::{HIDDEN, without_secrets};
 use crate::results::report::{OccupiedError, Schema, StoredError, StoredReport, check_free};
 use crate::setup::run_flags::{ArgvError, ClientFileUse, RunArgs};
 
@@ -95,6 +95,9 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
         argv.retain(|word| word != "--tls");
         argv.extend(security);
     }
+    if argv.iter().any(|word| word.contains(HIDDEN)) {
+        return Err(RerunError::Secret);
+    }
     // Use the client properties recorded in the report: the properties file may have changed since, or the environment may have named it.
     argv = without(argv, &["--command-property"]);
     let recorded = report.at("/workload/commandProperties").as_object();
@@ -132,7 +135,7 @@ pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, 
     };
     let security = arguments.security.words();
     if argv[1] == "versus" && (arguments.bootstrap.is_some() || !security.is_empty()) {
-        return Err(RerunError::TwoClusters(argv.join(" ")));
+        return Err(RerunError::TwoClusters(without_secrets(&argv).join(" ")));
     }
     let mut argv = on_cluster(without(argv, &["--out", "--json"]), arguments);
     let with_programs = argv.len();
@@ -148,7 +151,7 @@ pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, 
         argv.retain(|word| word != "--tls");
         argv.extend(security);
     }
-    if argv.iter().any(|word| word.ends_with(HIDDEN)) {
+    if argv.iter().any(|word| word.contains(HIDDEN)) {
         return Err(RerunError::Secret);
     }
     if let Some(out) = &arguments.out {

@@ -1,6 +1,6 @@
 //! Parses bootstrap servers as `corelog` does: a comma-separated list of `HOST:PORT`, with 9092 as the default port.
 
-use std::convert::Infallible;
+use corelog_client::bootstrap::without_login;
 
 /// The default bootstrap server.
 const DEFAULT: &str = "127.0.0.1:9092";
@@ -12,15 +12,18 @@ const PORT: &str = "9092";
 
 /// The bootstrap servers to use if no flag or file names any.
 pub fn unnamed() -> String {
-    match std::env::var(VARIABLE) {
-        Ok(named) if !named.is_empty() => named,
-        _ => DEFAULT.to_owned(),
-    }
+    of_environment().unwrap_or_else(|| DEFAULT.to_owned())
+}
+
+pub fn of_environment() -> Option<String> {
+    std::env::var(VARIABLE)
+        .ok()
+        .filter(|named| !named.is_empty())
 }
 
 /// Parses a flag's list of bootstrap servers, and adds the default port where it is missing.
-pub fn parse(addresses: &str) -> Result<String, Infallible> {
-    Ok(with_ports(addresses))
+pub fn parse(addresses: &str) -> Result<String, &'static str> {
+    Ok(with_ports(&without_login(addresses)?))
 }
 
 /// Adds the default port to each address that has no port.

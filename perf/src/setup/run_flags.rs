@@ -6,7 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum};
-use corelog_client::security::SecurityArguments;
+use corelog_client::bootstrap::without_login;
+use corelog_client::security::{SecurityArguments, without_quoted_secret};
 
 use crate::input::quantity::{self, Bytes};
 use crate::input::replay_from::ReplayFrom;
@@ -111,7 +112,7 @@ pub struct RunArgs {
     pub command_properties: Vec<(String, String)>,
     /// Bootstrap servers, separated by commas; the default port is 9092 [default: from --command-config or the driver, or
     /// $CORELOG_BOOTSTRAP, or 127.0.0.1:9092]
-    #[arg(help_heading = CLUSTER, long, short)]
+    #[arg(help_heading = CLUSTER, long, short, value_parser = without_login)]
     pub bootstrap: Option<String>,
     /// Rates to offer, separated by commas: 200MB/s, 50000msg/s, max, or a percentage of an earlier max, as in max,20%.
     /// ramp:50MB/s..400MB/s:8 offers 8 rising rates. search or search:START finds the highest rate that meets --hold [default: from the
@@ -337,7 +338,9 @@ enum RunCommand {
 impl RunArgs {
     /// Parses a whole `corelog-perf run ...` command line. The resulting run takes only the connection properties from `--command-config`.
     pub fn from_argv(argv: Vec<String>) -> Result<Self, ArgvError> {
-        match RunCommand::try_parse_from(&argv)? {
+        match RunCommand::try_parse_from(&argv)
+            .map_err(|error| without_quoted_secret(error, &argv))?
+        {
             RunCommand::Run(mut run) => {
                 run.embedding.client_file_use = ClientFileUse::Connection;
                 Ok(Self { argv, ..*run })

@@ -54,7 +54,9 @@ impl DecodeArguments {
             return Ok(None);
         }
         Ok(Some(Decoding {
-            registry: self.registry.open(&cluster.security()?, cluster.timeout()),
+            registry: self
+                .registry
+                .open(&cluster.security()?, cluster.timeout())?,
             parts: self.decode.flatten(),
             decoders: HashMap::new(),
             failure_count: 0,

@@ -21,7 +21,7 @@ use super::exit::{CliError, Outcome};
 use super::reassign::throttle::parse_rate;
 use super::{help, print, print_notice, to_json};
 use corelog_base::config::HostPort;
-use corelog_client::bootstrap::with_default_port;
+use corelog_client::bootstrap::{with_default_port, without_login};
 use corelog_client::security::{Security, SecurityConfigError, read_properties, unused_warning};
 use corelog_mirror::{Endpoint, Pattern};
 
@@ -50,7 +50,7 @@ pub(super) enum MirrorCommand {
 pub(super) struct CommonArguments {
     /// Bootstrap servers of the source, comma-separated [default: bootstrap.servers in
     /// --source-config; except for run, then those that run used]
-    #[arg(long, value_name = "HOST[:PORT]", value_delimiter = ',')]
+    #[arg(long, value_name = "HOST[:PORT]", value_delimiter = ',', value_parser = without_login)]
     source: Vec<String>,
     /// Client properties file for the source, like --command-config. All other connection flags
     /// apply to the target

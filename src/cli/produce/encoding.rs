@@ -70,7 +70,9 @@ impl EncodeArguments {
             }
             parts.push(Part::Value);
         }
-        let mut registry = self.registry.open(&cluster.security()?, cluster.timeout());
+        let mut registry = self
+            .registry
+            .open(&cluster.security()?, cluster.timeout())?;
         let encoders = parts.into_iter().map(|part| {
             let (chosen, message) = self.of(part);
             let (subject, version) = chosen

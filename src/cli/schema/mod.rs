@@ -74,9 +74,7 @@ pub(super) fn run(command: SchemaCommand) -> Result<Outcome, CliError> {
 
 impl Common {
     fn open(&self) -> Result<Registry, CliError> {
-        Ok(self
-            .registry
-            .open_with_flags(&self.security, self.timeout)?)
+        self.registry.open_with_flags(&self.security, self.timeout)
     }
 
     fn print(&self, document: &impl Serialize, text: &str) -> Result<Outcome, CliError> {

@@ -13,6 +13,7 @@ use super::error::SecurityConfigError;
 use super::login::TOKEN_URL;
 use super::properties::{Properties, is_security_property};
 use super::unused::unused_warning;
+use crate::bootstrap::without_login;
 
 const HEADING: &str = "TLS and SASL";
 const PASSWORD_VARIABLE: &str = "CORELOG_SASL_PASSWORD";
@@ -188,6 +189,8 @@ pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, Security
     // Strip the scheme from addresses like `SASL_SSL://host:9093`. Kafka's clients accept it too, but only `security.protocol` decides how they
     // connect.
     if let Some(servers) = entries.get_mut("bootstrap.servers") {
+        without_login(servers)
+            .map_err(|reason| SecurityConfigError::property("bootstrap.servers", reason))?;
         let addresses = servers
             .split(',')
             .filter_map(|server| server.rsplit("://").next());

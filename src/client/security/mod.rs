@@ -9,12 +9,14 @@
 mod aws;
 mod error;
 mod flags;
+mod http;
 mod login;
 mod properties;
 #[cfg(test)]
 mod tests;
 mod token;
 mod unused;
+mod usage_error;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,10 +33,12 @@ pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;
 #[doc(hidden)]
 pub use flags::read_properties;
+pub use http::{HttpClient, HttpError, HttpUrl, UrlError};
 pub(super) use login::Login;
 use properties::Properties;
 pub use properties::is_security_property;
 pub use unused::{unused_properties, unused_warning};
+pub use usage_error::without_quoted_secret;
 
 /// The TLS configuration and the credentials for all connections to a cluster. The default is plaintext without a login.
 #[derive(Clone, Default)]
@@ -75,6 +79,13 @@ impl Security {
             (false, true) => SecurityProtocol::SaslPlaintext,
             (true, true) => SecurityProtocol::SaslSsl,
         }
+    }
+
+    /// Whether a connection proves an identity, by a login or a client certificate.
+    #[doc(hidden)]
+    pub fn has_credentials(&self) -> bool {
+        self.login.is_some()
+            || (self.tls.as_ref()).is_some_and(|tls| tls.client_auth_cert_resolver.has_certs())
     }
 
     /// An HTTP client that uses no proxy, and for https the same trust store and client certificate as the broker connections.

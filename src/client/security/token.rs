@@ -9,7 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::ClientConfig;
 
 use corelog_base::checked_json;
-use corelog_base::model::Secret;
+use corelog_base::model::{Secret, without_secret};
 use corelog_io::tls::http_agent;
 
 use super::basic;
@@ -39,7 +39,7 @@ impl TokenSource {
                 });
                 (path.display().to_string(), token)
             }
-            Self::Endpoint(endpoint) => (endpoint.url.clone(), endpoint.token()),
+            Self::Endpoint(endpoint) => (without_secret(&endpoint.url), endpoint.token()),
         };
         token.map_err(|reason| SecurityFailure::Token { from, reason })
     }

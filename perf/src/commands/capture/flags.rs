@@ -19,7 +19,7 @@ const DURATION_MAX: Duration = Duration::from_secs(7 * 86_400);
 pub struct CaptureArgs {
     /// Bootstrap servers, separated by commas [default: from --command-config, or
     /// $CORELOG_BOOTSTRAP, or 127.0.0.1:9092]
-    #[arg(long, short, alias = "bootstrap-server")]
+    #[arg(long, short, alias = "bootstrap-server", value_parser = bootstrap::parse)]
     bootstrap: Option<String>,
     /// How long to watch the cluster; Ctrl-C ends the capture early and keeps it
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration, allow_hyphen_values = true)]

@@ -23,7 +23,7 @@ use crate::load::committer::{
 use crate::output::progress::{Extent, Progress};
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::provenance::{Broker, Machine, Tool, unix_ms_now};
+use crate::results::report::provenance::{Broker, Machine, Tool, unix_ms_now, without_secrets};
 use crate::results::report::{Loop, syncs_before_ack};
 use crate::setup::run_flags::RunArgs;
 
@@ -134,7 +134,7 @@ pub fn measure(
         schema_version: SCHEMA_VERSION,
         complete: !interrupt.is_asked(),
         started_unix_ms,
-        argv: arguments.argv.clone(),
+        argv: without_secrets(&arguments.argv),
         tool: Tool::this(),
         machine: Machine::this(),
         durability: durability(&cluster),

@@ -11,6 +11,7 @@ use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan};
 use crate::commands::unit_costs::{self, ReplicaCost, UnitCostsArgs};
 use crate::input::interrupt::Interrupt;
 use crate::input::text_file;
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::collection::{self, Collection, UNIT_COSTS, UNIT_COSTS_CASE};
 use crate::results::report::{write_json, write_text};
 
@@ -102,12 +103,7 @@ impl UnitCosts {
         );
         let mut words: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
         words.push(format!("--bootstrap={}", flags.bootstrap));
-        words.extend(
-            flags
-                .broker_metrics
-                .iter()
-                .map(|url| format!("--broker-metrics={url}")),
-        );
+        words.extend(flags.broker_metrics.iter().map(MetricsUrl::flag));
         words.extend(
             flags
                 .workers

@@ -17,7 +17,7 @@ use crate::commands::sweep::{Outcome, PointResult, Sweep, SweepTable};
 use crate::input::bootstrap::with_ports;
 use crate::input::interrupt::Interrupt;
 use crate::results::compare::{Comparison, LaggedLatencies, Side};
-use crate::results::report::provenance::{Machine, Tool, unix_ms_now, without_secret};
+use crate::results::report::provenance::{Machine, Tool, unix_ms_now, without_secrets};
 use crate::results::report::{
     AuditOutcome, Loop, Report, StepReport, WriteError, number, write_json,
 };
@@ -342,10 +342,6 @@ impl Series {
             None => Ok(finished.report),
         }
     }
-}
-
-fn without_secrets(words: &[String]) -> Vec<String> {
-    words.iter().map(|word| without_secret(word)).collect()
 }
 
 /// A one-line summary of a run.

@@ -21,6 +21,7 @@ use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
+use crate::results::report::provenance::without_secrets;
 use crate::results::report::{ReadKind, ReadReport, Report};
 
 /// The batch sizes of the runs to which the cost model is fitted, from large to small. Comparing their CPU use gives the cost per request.
@@ -424,7 +425,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         "the cost of the replicated mixed load differs too much from the prediction".to_owned()
     }));
     let mut provenance = last.provenance;
-    provenance.argv.clone_from(&flags.argv);
+    provenance.argv = without_secrets(&flags.argv);
     UnitCostsReport {
         schema: SCHEMA,
         schema_version: SCHEMA_VERSION,

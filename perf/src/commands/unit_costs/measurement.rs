@@ -9,6 +9,7 @@ use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use crate::commands::run::run_unwritten;
 use crate::input::interrupt::Interrupt;
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::{AuditOutcome, Report};
 use crate::setup::run_flags::RunArgs;
 
@@ -94,9 +95,6 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     if let Some(pid) = flags.broker_pid {
         flag("broker-pid", pid.to_string());
     }
-    for url in &flags.broker_metrics {
-        flag("broker-metrics", url.to_string());
-    }
     // Runs that measure disk writes use one producer: `disk_writes` relies on it to send one large batch to each partition, round-robin.
     let client_count = match shape.measures {
         Measures::Cpu => flags.workers.len().clamp(1, shape.partitions as usize),
@@ -139,6 +137,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     if let Some(topic) = &shape.topic {
         flag("topic", topic.clone());
     }
+    argv.extend(flags.broker_metrics.iter().map(MetricsUrl::flag));
     argv.extend(flags.security.words());
     let refused = |reason: String| UnitCostsError::CommandLine {
         name: shape.name.clone(),

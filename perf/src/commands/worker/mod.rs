@@ -3,7 +3,7 @@
 //! This module has the protocol, the worker's listener and sessions, the coordinator's links and the clock offsets. It knows nothing about
 //! topics, rates or reports. A worker has a thread per connection and one for the running load. The coordinator has a reader thread per link.
 //!
-//! A worker trusts its network: any client that reaches its port can direct load at any address.
+//! A worker trusts its network: any client that reaches its port can start a load. `scope` limits where that load goes.
 
 mod clock_offset;
 mod error;
@@ -11,6 +11,7 @@ mod link;
 mod message;
 mod occupancy;
 mod own_cpu;
+mod scope;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -20,9 +21,11 @@ pub use clock_offset::ClockOffset;
 pub use error::{ServeError, WorkerError};
 pub use link::{Link, LinkControl};
 pub use message::Ended;
+pub use scope::{Scope, WorkerArgs};
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -40,17 +43,17 @@ pub struct Worker {
 
 impl Worker {
     /// Starts the worker. Port 0 picks a free port.
-    pub fn start(address: SocketAddr) -> Result<Self, ServeError> {
+    pub fn start(address: SocketAddr, scope: Scope) -> Result<Self, ServeError> {
         let failed = |source| ServeError::Listen { address, source };
         let listener = TcpListener::bind(address).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let accepting = move || {
-            let occupancy = Occupancy::default();
+            let (occupancy, scope) = (Occupancy::default(), Arc::new(scope));
             for stream in listener.incoming().flatten() {
-                let occupancy = occupancy.clone();
+                let (occupancy, scope) = (occupancy.clone(), scope.clone());
                 let serving = thread::Builder::new().name("session".to_owned());
                 // If the thread cannot start, the stream is dropped and the coordinator sees a closed connection.
-                let _refused = serving.spawn(move || serve(stream, &occupancy));
+                let _refused = serving.spawn(move || serve(stream, &occupancy, scope));
             }
         };
         thread::Builder::new()
@@ -76,13 +79,13 @@ impl Worker {
     }
 }
 
-fn serve(stream: TcpStream, occupancy: &Occupancy) {
+fn serve(stream: TcpStream, occupancy: &Occupancy, scope: Arc<Scope>) {
     let name = match stream.peer_addr() {
         Ok(address) => address.to_string(),
         // The peer has already disconnected.
         Err(_) => return,
     };
-    match Session::serve(stream, &name, occupancy) {
+    match Session::serve(stream, &name, occupancy, scope) {
         Ok(()) => say(&name, "run finished"),
         Err(end) => say(&name, &end.to_string()),
     }

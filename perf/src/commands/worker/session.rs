@@ -11,6 +11,7 @@ use super::message::{
 };
 use super::occupancy::Occupancy;
 use super::own_cpu::OwnCpu;
+use super::scope::Scope;
 use super::wire::{
     FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, Heartbeat, WireError, split,
 };
@@ -53,13 +54,19 @@ pub struct Session {
     writer: FrameWriter,
     clock: Clock,
     stage: Stage,
+    scope: Arc<Scope>,
     /// Empty if the run has no payload file.
     payload_file: Arc<Vec<u8>>,
 }
 
 impl Session {
     /// Serves one coordinator until it disconnects. `name` identifies the coordinator in terminal output.
-    pub fn serve(stream: TcpStream, name: &str, occupancy: &Occupancy) -> Result<(), SessionEnd> {
+    pub fn serve(
+        stream: TcpStream,
+        name: &str,
+        occupancy: &Occupancy,
+        scope: Arc<Scope>,
+    ) -> Result<(), SessionEnd> {
         let (mut reader, writer) = split(stream)?;
         let greeting: Greeting = reader.read(GREETING_BYTES_MAX)?;
         let (theirs, ours) = (greeting.coordinator, ToolVersion::this());
@@ -94,6 +101,7 @@ impl Session {
             writer,
             clock,
             stage: Stage::Idle,
+            scope,
             payload_file: Arc::default(),
         };
         let end = session.follow();
@@ -160,6 +168,10 @@ impl Session {
         }
         // Join the previous load's thread. It has already sent `Ended`, so this does not block.
         self.end_load();
+        if let Err(reason) = self.scope.admit(&mut order) {
+            say(&self.name, &format!("refused the load: {reason}"));
+            return Ok(self.writer.write(&FromWorker::CannotPrepare { reason })?);
+        }
         let length = match order.has_backlog {
             true => "until the backlog is drained and measured".to_owned(),
             false => format!("for {:.0} s", order.window.end_ns as f64 / 1e9),

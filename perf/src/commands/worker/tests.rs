@@ -95,7 +95,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
 
 fn worker() -> String {
     let any_port = "127.0.0.1:0".parse().expect("an address");
-    let worker = Worker::start(any_port).expect("it listens");
+    let worker = Worker::start(any_port, super::Scope::default()).expect("it listens");
     worker.address().to_string()
 }
 

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use corelog_base::config::IO_BACKEND;
+use corelog_base::model::Secret;
+pub use corelog_base::model::without_secret;
 use serde::{Deserialize, Serialize};
 
 use crate::baseline::network::congestion_control;
@@ -220,23 +222,13 @@ pub struct BrokerProcess {
     pub cores: String,
 }
 
-/// Hides the secret in a command-line argument, such as `--set=ssl.key.password=...` or a JVM's `-D` option.
-pub fn without_secret(word: &str) -> String {
-    const SECRET_NAMES: [&str; 5] = ["password", "secret", "jaas.config", "keystore.key", "users"];
-    let lowercase = word.to_ascii_lowercase();
-    let is_secret = |end: &usize| {
-        SECRET_NAMES
-            .iter()
-            .any(|name| lowercase[..*end].trim_end().ends_with(name))
-    };
-    match word.match_indices('=').map(|(at, _)| at).find(is_secret) {
-        Some(end) => format!("{}={HIDDEN}", &word[..end]),
-        None => word.to_owned(),
-    }
+/// A command line as a report stores it.
+pub fn without_secrets(words: &[String]) -> Vec<String> {
+    words.iter().map(|word| without_secret(word)).collect()
 }
 
 /// The placeholder that stands for a secret in a stored command line.
-pub const HIDDEN: &str = "[hidden]";
+pub const HIDDEN: &str = Secret::HIDDEN;
 
 impl BrokerProcess {
     pub fn of(pid: Pid) -> Self {

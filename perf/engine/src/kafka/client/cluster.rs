@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use corelog_base::model::without_secret;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
@@ -405,7 +406,8 @@ impl Cluster {
             settings.extend(configs.map(|setting| {
                 (
                     setting.name.to_string(),
-                    setting.value.as_ref().map(|v| v.to_string()),
+                    // Reports store these configs, and a broker does not hide the password in a URL.
+                    setting.value.as_deref().map(without_secret),
                 )
             }));
         }

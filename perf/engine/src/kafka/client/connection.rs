@@ -12,6 +12,7 @@ use kafka_protocol::protocol::Request;
 pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size};
 
 use super::error::ClientError;
+use super::named_cluster;
 
 pub const CLIENT_ID: &str = "corelog-perf";
 
@@ -58,6 +59,7 @@ pub struct Connection(connection::Connection);
 impl Connection {
     /// Connects and fetches the broker's API versions.
     pub fn open(address: &str) -> Result<Self, ClientError> {
+        named_cluster::admit(address)?;
         connection::Connection::open_secured(address, &OPTIONS, &security()).map(Self)
     }
 

@@ -16,6 +16,7 @@ pub mod fake_broker;
 pub mod fake_coordinator;
 pub mod fetch;
 pub(crate) mod fetch_session;
+pub mod named_cluster;
 pub mod offsets;
 pub mod placement;
 pub mod quotas;

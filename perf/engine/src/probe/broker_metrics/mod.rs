@@ -9,12 +9,11 @@ mod machine;
 pub use self::machine::BrokerMachine;
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use corelog_client::security::Security;
-use ureq::http::StatusCode;
+use corelog_client::security::{HttpClient, HttpUrl, Security, UrlError};
+use ureq::http::{Request, StatusCode};
 
 use self::exposition::{Sample, samples};
 
@@ -59,37 +58,35 @@ const START_SECONDS: [Name; 1] = [Name::plain("process_start_time_seconds")];
 
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    #[error("'{0}' is not an http or https URL such as http://10.0.0.1:9644/metrics")]
-    Url(String),
+    #[error(transparent)]
+    Url(#[from] UrlError),
     #[error("cannot read metrics from {url}: {reason}")]
     NoPage { url: String, reason: String },
     #[error("{url} does not export process_cpu_seconds_total")]
     NoCpu { url: String },
 }
 
-/// The URL of a broker's metrics page. The default path is `/metrics`.
+/// The URL of a broker's metrics page. The default path is `/metrics`. It is shown without its password.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MetricsUrl(String);
+pub struct MetricsUrl(HttpUrl);
 
 impl FromStr for MetricsUrl {
     type Err = MetricsError;
 
     fn from_str(text: &str) -> Result<Self, MetricsError> {
-        let authority_and_path = text
-            .strip_prefix("http://")
-            .or(text.strip_prefix("https://"))
-            .filter(|rest| !rest.is_empty() && !rest.starts_with('/'));
-        match authority_and_path {
-            Some(rest) if rest.contains('/') => Ok(Self(text.to_owned())),
-            Some(_) => Ok(Self(format!("{text}/metrics"))),
-            None => Err(MetricsError::Url(text.to_owned())),
-        }
+        let url: HttpUrl = text.parse()?;
+        let has_path = text.matches('/').count() > 2 || text.contains('?');
+        Ok(Self(if has_path {
+            url
+        } else {
+            format!("{text}/metrics").parse()?
+        }))
     }
 }
 
 impl fmt::Display for MetricsUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        self.0.fmt(f)
     }
 }
 
@@ -116,12 +113,17 @@ pub struct MetricsSnapshot {
 impl MetricsUrl {
     /// The URL's `host` or `host:port`.
     pub fn authority(&self) -> &str {
-        self.0.split('/').nth(2).unwrap_or_default()
+        self.0.authority()
+    }
+
+    /// The flag that passes this URL on to another command, with its password.
+    pub fn flag(&self) -> String {
+        format!("--broker-metrics={}", self.0.expose())
     }
 
     pub fn scrape(&self, security: &Security) -> Result<MetricsSnapshot, MetricsError> {
         read(&self.page(security)?).ok_or_else(|| MetricsError::NoCpu {
-            url: self.0.clone(),
+            url: self.to_string(),
         })
     }
 
@@ -132,31 +134,30 @@ impl MetricsUrl {
 
     fn page(&self, security: &Security) -> Result<String, MetricsError> {
         self.get(security).map_err(|error| MetricsError::NoPage {
-            url: self.0.clone(),
+            url: self.to_string(),
             reason: error.to_string(),
         })
     }
 
-    /// Fetches the page. Credentials are sent only if the server asks for them, and never unencrypted over a network.
     fn get(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
-        let agent = security.http_agent(SCRAPE_TIMEOUT);
-        let mut response = agent.get(&self.0).call()?;
-        if response.status() == StatusCode::UNAUTHORIZED {
-            let address = self.authority().parse::<SocketAddr>();
-            let is_loopback = address.is_ok_and(|address| address.ip().is_loopback());
-            if !self.0.starts_with("https://") && !is_loopback {
-                return Err(
-                    "it requires a login, which is sent only over https or to a loopback address"
-                        .into(),
-                );
+        let get = |url| HttpClient::new(url, security, SCRAPE_TIMEOUT).send("", Request::default());
+        let mut response = get(self.0.clone())?;
+        // An admin listener that has inherited TLS refuses plain HTTP, and serves HTTPS on the same port.
+        if response.status() == StatusCode::FORBIDDEN
+            && !self.0.uses_tls()
+            && security.protocol().uses_tls()
+        {
+            response = get(self.0.over_tls())
+                .map_err(|error| format!("HTTP 403 Forbidden, and with https: {error}"))?;
+        }
+        match response.status() {
+            StatusCode::UNAUTHORIZED if !security.protocol().uses_sasl() => {
+                return Err("it requires a login; pass --sasl-username or --command-config".into());
             }
-            let header = security.http_authorization()?;
-            let header =
-                header.ok_or("it requires a login; pass --sasl-username or --command-config")?;
-            response = agent
-                .get(&self.0)
-                .header("Authorization", header.expose())
-                .call()?;
+            StatusCode::FORBIDDEN => {
+                return Err("HTTP 403 Forbidden; the user needs Describe on the cluster, or the broker needs this host in admin.allowed.hosts".into());
+            }
+            _ => {}
         }
         if !response.status().is_success() {
             return Err(format!("HTTP {}", response.status()).into());
@@ -290,7 +291,7 @@ mod tests {
     fn an_answer_that_is_no_metrics_page_is_an_error_that_names_the_url() {
         let other = serve("200 OK", "<html></html>");
         assert!(
-            matches!(other.scrape(&Security::default()), Err(MetricsError::NoCpu { url }) if url == other.0)
+            matches!(other.scrape(&Security::default()), Err(MetricsError::NoCpu { url }) if url == other.to_string())
         );
         let missing = serve("404 Not Found", "");
         assert!(matches!(
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_url_without_a_path_is_the_metrics_page_and_another_scheme_is_refused() {
-        let url = |text: &str| text.parse::<MetricsUrl>().map(|url| url.0);
+        let url = |text: &str| text.parse::<MetricsUrl>().map(|url| url.to_string());
         assert_eq!(url("http://a:1").unwrap(), "http://a:1/metrics");
         assert_eq!(url("http://a:1/m").unwrap(), "http://a:1/m");
         for wrong in ["a:1", "ftp://a:1", "http://", "http:///metrics"] {

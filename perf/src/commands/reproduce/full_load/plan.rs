@@ -10,6 +10,7 @@ use super::super::plan::{
     REPLICATION_FACTOR, full_bytes_per_s,
 };
 use crate::kafka::client::cluster::Cluster;
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::setup::run_flags::RunArgs;
 
 /// The topic's `retention.bytes`. At the full rate, a partition retains 3 s of data, which is how far the consumer may lag.
@@ -163,7 +164,7 @@ impl FullLoadPlan {
         let settings = Self::topic_settings().into_iter();
         words.extend(settings.map(|(name, value)| format!("--topic-config={name}={value}")));
         let pages = flags.broker_metrics.iter();
-        words.extend(pages.map(|url| format!("--broker-metrics={url}")));
+        words.extend(pages.map(MetricsUrl::flag));
         flags.run_arguments(words)
     }
 }

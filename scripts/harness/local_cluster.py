@@ -18,6 +18,7 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/cluster"
 WAIT_S = 60
 # Building an opener loads all CA certificates, which costs more CPU than a request.
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+OPEN_DOORS = ["peer.security.protocol=PLAINTEXT", "admin.security.protocol=PLAINTEXT"]
 
 
 def run(*command, code=0):
@@ -46,7 +47,7 @@ class LocalCluster:
             assert count <= 9 and not controllers
             self.plaintext, login = (f"127.0.0.1:{port // 10}{{id}}" for port in reserve(20, alignment=10)[::10])
             self.sasl_bootstrap = ",".join(login.format(id=node) for node in range(1, count + 1))
-            settings = [f"listeners=PLAINTEXT://{self.plaintext},SASL_PLAINTEXT://{login}", "peer.security.protocol=PLAINTEXT", *settings]
+            settings = [f"listeners=PLAINTEXT://{self.plaintext},SASL_PLAINTEXT://{login}", *OPEN_DOORS, *settings]
         layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks, *flags]
         self.script("start", count, "--binary", binary, *layout, *(f"--set={it}" for it in settings))
 

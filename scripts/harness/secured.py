@@ -1,12 +1,9 @@
 """A broker with one listener for each security protocol and all SASL mechanisms, and the token issuer that it trusts."""
 
 import base64
-import contextlib
-import http.client
 import http.server
 import json
 import pathlib
-import ssl
 import subprocess
 import threading
 import time
@@ -102,17 +99,6 @@ class SecuredBroker(Corelog):
     def __exit__(self, *_: object) -> None:
         self.issuer.server.shutdown()
         self.kill9()
-
-    def is_ready(self) -> bool:
-        if "admin.security.protocol=SASL_SSL" not in self.settings:
-            return bool(super().is_ready())
-        context = ssl.create_default_context(cafile=self.authority.certificate)
-        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.admin_port, timeout=2, context=context)) as connection:
-            try:
-                connection.request("GET", "/readyz")
-                return connection.getresponse().status == 200
-            except (OSError, http.client.HTTPException):
-                return False
 
     def write(self, name: str, text: str) -> pathlib.Path:
         path = self.folder / name

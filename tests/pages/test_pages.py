@@ -74,6 +74,7 @@ def test_the_security_steps_give_a_secured_cluster(optimized_binary, folder):
     (groups,) = (line for line in lines if line.endswith("19641/api/groups"))
     lines += [f"echo; {groups.replace('19641', f'1964{node}')}" for node in (1, 2, 3)]
     metrics = groups.replace("19641/api/groups", "1964{1,2,3}/metrics")
+    metrics = metrics.replace("--config shop.curlrc", '--user "admin:$(cat admin.password)"')
     lines.append(f"echo; for _ in {{1..30}}; do {metrics} | grep ^corelog_consumer_group_lag_records && break; sleep 1; done")
     done = run_in_bash(lines, optimized_binary, folder)
     has(done.stdout, "(?m)^first order$")

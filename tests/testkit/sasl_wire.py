@@ -100,6 +100,7 @@ class SaslBroker(Corelog):
             f"listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN_USERS}",
             f"sasl.scram.initial.users.file={self.users_file}",
             "connection.failed.authentication.delay.ms=10",
+            "admin.security.protocol=PLAINTEXT",
             *settings,
         ]
 

@@ -49,14 +49,15 @@ def test_the_console_shows_only_what_the_acls_allow(binary, folder):
         for path in ("/", "/metrics", "/api/topics", "/nowhere"):
             assert get(cluster, path, context)[0] == 401, path
             assert get(cluster, path, context, "ann:wrong")[0] == 401, path
-            assert ann(path)[0] == 403, path
+        assert [ann(path)[0] for path in ("/", "/metrics", "/api/topics", "/api/node", "/nowhere")] == [200, 403, 200, 403, 404]
         assert get(cluster, "/", context, "unset:")[0] == 401
         with ThreadPoolExecutor(48) as clients:
             logins = (["ann:wrong"] * 23 + ["root:root:secret"]) * 4
             statuses = list(clients.map(lambda login: get(cluster, "/metrics", context, login)[0], logins))
         assert statuses == ([401] * 23 + [200]) * 4, f"failed logins must not lock out others: {statuses}"
         status, verdict = get(cluster, "/can-stop", context)
-        assert status == 503 and "(hidden)" in verdict and "private" not in verdict, verdict
+        assert status == 503 and "single_replica" in verdict and '"topic"' not in verdict, verdict
+        assert "(hidden)" in ann("/can-stop")[1] and "private" not in ann("/can-stop")[1]
         assert "private" in get(cluster, "/can-stop", context, "root:root:secret")[1]
 
         allow("describe", "--cluster")

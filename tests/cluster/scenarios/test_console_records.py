@@ -180,7 +180,7 @@ def a_silent_leader_delays_neither_probes_nor_other_partitions(secured):
 
 
 def test_a_secured_cluster_shows_records_to_those_who_may_read_them(binary: str, folder: pathlib.Path) -> None:
-    settings = [*SETTINGS, "admin.security.protocol=SASL_SSL"]
+    settings = SETTINGS
     with LocalCluster(binary, folder / "cluster", 3, settings, flags=["--secure"]) as cluster:
         secured = Secured(cluster)
         until("all brokers serve", lambda: all("corelog_brokers 3" in secured.get("/metrics", node=node)[1] for node in cluster.admins))

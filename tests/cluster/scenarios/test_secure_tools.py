@@ -88,7 +88,7 @@ def test_loads_outlast_their_sessions_and_their_reports_hold_no_secret(binary: s
 
 
 def test_metrics_are_scraped_over_https_with_the_login_of_the_load(binary: str, folder: pathlib.Path) -> None:
-    with SecuredBroker(binary, folder, ["admin.security.protocol=SASL_SSL", "admin.listener.name=SASL_SSL"]) as broker:
+    with SecuredBroker(binary, folder, ["admin.listener.name=SASL_SSL"]) as broker:
         load = [f"{binary}-perf", "run", *SHORT_LOAD, "--duration=200ms", "--json", folder / "report.json"]
         load += ["--broker-metrics", f"https://127.0.0.1:{broker.admin_port}"]
 
@@ -96,7 +96,8 @@ def test_metrics_are_scraped_over_https_with_the_login_of_the_load(binary: str, 
             return f"--command-config={broker.write_properties('client', broker.java_properties(*way))}"
 
         run(*load, config("SASL_SSL", "SCRAM-SHA-256"))
-        run(*load, config("SASL_SSL", "OAUTHBEARER"))
+        # A command line from before the admin listener inherited TLS still works.
+        run(*load[:-1], f"http://127.0.0.1:{broker.admin_port}", config("SASL_SSL", "OAUTHBEARER"))
         assert "requires a login" in subprocess.run([*load, config("SSL")], capture_output=True, text=True).stderr
 
 

@@ -24,7 +24,7 @@ class Node(Corelog):
         self.ports = dict(zip(names, ports, strict=True))
         listeners = [f"PLAINTEXT://{self.bootstrap}", *(f"{name}://localhost:{port}" for name, port in self.ports.items())]
         self.settings += [f"listeners={','.join(listeners)}", f"admin.listener=127.0.0.1:{self.admin_port}"]
-        self.settings += [f"peer.listener=127.0.0.1:{self.peer_port}"]
+        self.settings += [f"peer.listener=127.0.0.1:{self.peer_port}", "admin.security.protocol=PLAINTEXT"]
         self.settings += ["listener.security.protocol.map=" + ",".join(f"{name}:SSL" for name in names)]
 
     def __enter__(self):

@@ -184,7 +184,8 @@ def test_json_that_is_nested_inside_strings_does_not_crash_the_tools(binary, fol
         assert "--type" in run(binary, "schema", "check", "a", folder / "schema.txt", *flags, code=2)
         login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER", f"sasl.oauthbearer.token.endpoint.url={flags[1]}"]
         (folder / "login").write_text("\n".join([*login, "sasl.oauthbearer.client.id=a", "sasl.oauthbearer.client.secret=b"]))
-        assert "access_token" in run(binary, "schema", "list", "--registry", f"{flags[1]}/asks", "--command-config", folder / "login", code=1)
+        flags[1] += "/asks"
+        assert "access_token" in run(binary, "schema", "list", *flags, "--command-config", folder / "login", code=1)
         server.shutdown()
 
 

@@ -81,6 +81,7 @@ final class Node {
         placement.put("peer.listener", "127.0.0.1:" + peerPort);
         placement.put("peer.security.protocol", "PLAINTEXT");
         placement.put("admin.listener", "127.0.0.1:" + adminPort);
+        placement.put("admin.security.protocol", "PLAINTEXT");
         placement.put("log.dirs", logDirectories.paths().stream().map(Path::toString).collect(Collectors.joining(",")));
         // The test deletes its JAAS file when it ends, and another worker's test may replace the property.
         String jaasFile = System.getProperty(JAAS_FILE);

@@ -16,7 +16,7 @@ class Secured(Side):
     def __init__(self, binary, folder, start_cluster, configs):
         (folder / "users").write_text("bob=password-of-bob\n")
         logins = ["sasl.enabled.mechanisms=SCRAM-SHA-512", f"sasl.scram.initial.users.file={folder}/users"]
-        cluster = start_cluster(1, [*configs, *logins, "admin.security.protocol=PLAINTEXT"], sasl=True)
+        cluster = start_cluster(1, [*configs, *logins], sasl=True)
         super().__init__(binary, cluster.bootstrap)
         (properties := folder / "bob.properties").write_text(
             "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=bob\nsasl.password=password-of-bob\n"

@@ -49,3 +49,24 @@
         - ansible.builtin.import_role: {name: corelog, tasks_from: can_stop}
         - ansible.builtin.import_role: {name: corelog, tasks_from: install}
         - ansible.builtin.import_role: {name: corelog, tasks_from: health}
+
+# A cluster that ran without peer TLS needs two more rolling restarts. Each must reach every broker, so --limit postpones them.
+- name: Connect to the other brokers with TLS, one broker at a time
+  hosts: brokers
+  gather_facts: false
+  become: true
+  any_errors_fatal: true
+  serial: 1
+  tasks:
+    - ansible.builtin.include_role: {name: corelog, tasks_from: next_peer_step}
+      when: corelog_peer_step | default(0) == 1 and ansible_play_hosts_all | length == groups.brokers | length
+
+- name: Refuse peers without TLS, one broker at a time
+  hosts: brokers
+  gather_facts: false
+  become: true
+  any_errors_fatal: true
+  serial: 1
+  tasks:
+    - ansible.builtin.include_role: {name: corelog, tasks_from: next_peer_step}
+      when: corelog_peer_step | default(0) == 2 and ansible_play_hosts_all | length == groups.brokers | length

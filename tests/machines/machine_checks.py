@@ -12,12 +12,15 @@ import sys
 import time
 
 import psutil
+import yaml
+from harness.certificates import Authority
 from harness.failure import run
 from harness.load import Load
 from harness.local_cluster import until
 from harness.network import CLIENTS_ID, address
 from harness.suite import CHECKOUT
 from ssh_hosts import DATA, start_hosts, without_system_records
+from testkit import doors
 
 SMALL_BROKER = {"cores": min(os.sched_getaffinity(0)), "log.tail.cache.bytes": 64 << 20, "log.journal.bytes": 16 << 20}
 # The hosts share a few cores with each other and with Ansible.
@@ -40,6 +43,7 @@ class Site:
             "load": {"load-1": {"ansible_host": self.load.address}},
         }
         self.variables = {"ansible_user": "operator1", "ansible_ssh_common_args": ssh_arguments, "corelog_data_dir": DATA}
+        self.variables["corelog_without_login"] = True
         self.configs = SMALL_BROKER | PATIENT_BROKER
         self.is_yaml = False
         # A socket's path must be short.
@@ -105,6 +109,10 @@ class Site:
 
     def corelog(self, *arguments):
         return self.brokers[0].shell(" ".join(["PATH=/usr/local/bin:/usr/bin corelog", *arguments, "-b", self.bootstrap]))
+
+    def open_doors(self):
+        binary, rules = self.deb.parent.parent / "new-binaries/corelog", {9092: "kafka", 9093: "peer", 9644: "admin"}
+        return [doors.open_doors(binary, host.shell(f"{doors.LIST_SOCKETS} sport != 22"), rules) for host in self.brokers]
 
     def await_while_running(self, process, condition):
         while not condition():
@@ -355,6 +363,47 @@ def a_rolling_upgrade_stops_at_an_unhealthy_broker_and_loses_nothing(site):
     pids = site.broker_pids()
     assert "the broker is not running" in site.run("upgrade", site.deb, code=1)
     assert site.broker_pids() == pids
+
+
+def a_deployment_needs_logins_and_then_has_no_open_port(site):
+    site.is_yaml = True
+    del site.variables["corelog_without_login"]
+    site.refuses("deploy", site.tarball, "corelog_without_login=true")
+
+    [documented] = re.findall(r"```yaml\n(.*?)```", (CHECKOUT / "packaging/ansible/README.md").read_text(), re.DOTALL)
+    site.variables |= yaml.safe_load(documented)
+    site.configs |= site.variables["corelog_configs"]
+    authority = Authority(site.folder / "ca")
+    client = ["security.protocol=SASL_SSL", "ssl.ca.location=/etc/corelog/ca.crt", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=admin"]
+    for host in site.brokers:
+        files = {"node.pem": authority.issue("node", [host.address]).keystore.read_text(), "ca.crt": authority.certificate.read_text()}
+        files |= {"users.properties": "admin=password", "admin.properties": "\n".join([*client, "sasl.password=password"])}
+        host.shell("mkdir /etc/corelog; " + "; ".join(f"echo '{text}' >/etc/corelog/{name}" for name, text in files.items()))
+    assert "PRIVATE KEY" not in site.run("deploy", site.tarball, "--", "--verbose", "--diff")
+    assert site.open_doors() == [[]] * 3
+
+
+def a_cluster_without_peer_tls_gets_it_one_broker_at_a_time(site):
+    def migrations():
+        return [host.shell("sed -n 's/^peer.tls.migration=//p' /etc/corelog/server.properties") for host in site.brokers]
+
+    site.is_yaml = True
+    site.configs["peer.security.protocol"] = "PLAINTEXT"
+    site.run("deploy", site.deb)
+    assert site.open_doors() == [["admin 9644", "kafka 9092", "peer 9093"]] * 3
+    site.corelog("topic create orders -p 3 -r 3")
+    load = Load(site.bootstrap, "orders", 3, records_per_second=200)
+    load.await_progress()
+    del site.configs["peer.security.protocol"]
+    site.run("deploy", site.deb, "--", "--limit=broker-2")
+    assert migrations() == ["", "accept", ""]
+    # This broker gets the certificate from one that is left out.
+    site.run("deploy", site.deb, "--", "--limit=broker-3")
+    site.run("deploy", site.deb)
+    load.await_progress()
+    load.stop()
+    load.audit()
+    assert migrations() == [""] * 3 and site.open_doors() == [["admin 9644", "kafka 9092"]] * 3
 
 
 if __name__ == "__main__":

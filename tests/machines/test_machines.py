@@ -52,6 +52,8 @@ class TestMachines:
             "a_second_deployment_changes_nothing_and_no_reproduction_touches_it",
             "a_deployment_undoes_a_bad_config_without_stopping_a_broker_that_is_needed",
             "a_rolling_upgrade_stops_at_an_unhealthy_broker_and_loses_nothing",
+            "a_deployment_needs_logins_and_then_has_no_open_port",
+            "a_cluster_without_peer_tls_gets_it_one_broker_at_a_time",
         ],
     )
     def test_on_ssh_hosts(self, rule, packages):

@@ -26,6 +26,7 @@ class Site:
     def inventory(self, configs):
         host = {"ansible_ssh_common_args": f"-F {self.guest.ssh_config}", "ansible_python_interpreter": "/usr/bin/python3"}
         host |= {"corelog_address": ADDRESS, "corelog_data_dir": DATA, "corelog_allow_stop": ["single_replica", "quorum_loss"]}
+        host |= {"corelog_without_login": True}
         host |= {"corelog_configs": CONFIGS | configs, "corelog_environment": {"AWS_SECRET_ACCESS_KEY": SECRET}}
         (path := self.folder / "inventory.yml").write_text(json.dumps({"brokers": {"hosts": {"guest": host}}}))
         return path

@@ -2,6 +2,7 @@
 corelog_package: ""
 corelog_data_dir: /var/lib/corelog
 corelog_allow_root_volume: false
+corelog_without_login: false
 corelog_configs: {}
 corelog_environment: {}
 corelog_port: 9092
@@ -18,5 +19,6 @@ corelog_command_config: ""
 corelog_action: deploy
 corelog_scratch: "{{ '~/.cache/corelog' | expanduser }}"
 corelog_run: ""
+corelog_peer_step: 0
 corelog_load_bytes: 0
 corelog_spare_bytes: 0

@@ -93,6 +93,7 @@ class Request:
     package_format: str
     package_hash: str
     config_hash: str
+    peer_step: int  # How far the generated peer TLS is turned on, from 0 to 3.
     health_timeout: str
     allow_stop: str
     command_config: str
@@ -131,6 +132,7 @@ class Record:
     # What the broker was last started with, and whether the cluster has been healthy since.
     package_hash: str = ""
     config_hash: str = ""
+    peer_step: int = 0
     was_healthy: bool = False
 
     @classmethod
@@ -587,6 +589,7 @@ def start(request: Request) -> None:
         broker_of(record).stop()
         start_broker(request, record)
         record.package_hash, record.config_hash = request.package_hash, request.config_hash
+        record.peer_step = request.peer_step
         record.save()
     if "worker" in request.endpoints:
         start_worker(request, record)
@@ -598,7 +601,7 @@ def health_command(request: Request, bootstrap: str, *arguments: str) -> list[st
 
 
 def is_ready_elsewhere(request: Request) -> bool:
-    """Whether the broker is ready, but not on its kafka endpoint. False if the admin listener has TLS or another address."""
+    """Whether the broker is ready, but not on its kafka endpoint. False if the admin listener has another address."""
     try:
         with contextlib.closing(http.client.HTTPConnection(*host_and_port(request.endpoints["admin"]), timeout=1)) as admin:
             admin.request("GET", "/readyz")

@@ -23,6 +23,14 @@
              and (corelog_all_configs.listeners | string) is not search(':' ~ corelog_port ~ '(?![0-9])') }}
         text: "listeners in corelog_configs must include corelog_port ({{ corelog_port }}), on which the playbooks check the broker"
       - broken: >-
+          {{ corelog_action != 'reproduce' and not corelog_without_login | bool and corelog_configs is mapping
+             and 'listeners' not in corelog_configs
+             and corelog_configs['listener.security.protocol.map'] | default('') | string is not search('(?<![A-Z_])PLAINTEXT:S')
+             and corelog_own_address is not match('(127[.][0-9.]+|::1|localhost)$') }}
+        text: >-
+          whoever reaches {{ corelog_own_address }} could read and delete all data; set up logins (see 'Security' in
+          packaging/ansible/README.md), or accept that with corelog_without_login=true in the inventory
+      - broken: >-
           {{ corelog_environment is not mapping or corelog_environment.values() | select('none') | list | length > 0
              or corelog_environment | map('string') | reject('match', '[A-Za-z_][A-Za-z0-9_]*$') | list | length > 0 }}
         text: corelog_environment must map the names of environment variables to values
@@ -34,6 +42,9 @@
   ansible.builtin.set_fact:
     corelog_package_hash: "{{ lookup('pipe', [role_path ~ '/files/unpack', corelog_package, corelog_scratch] | map('quote') | join(' ')) }}"
   run_once: true
+
+- ansible.builtin.include_tasks: peer_tls.yml
+  when: corelog_generates_peer_tls
 
 - name: Look for other installations, used ports, old data and too little disk space
   ansible.builtin.script: {cmd: "host.py inspect {{ corelog_argument }}", executable: "{{ corelog_python }}"}

@@ -55,8 +55,23 @@ corelog_reproduce_configs:
   auto.leader.rebalance.enable: false
   replica.scrub.bytes.per.second: 0
 
+# A reproduction measures without TLS. Each of these configs can choose the peer listener's protocol or certificate.
+corelog_generates_peer_tls: >-
+  {{ corelog_action != 'reproduce' and corelog_configs | select('match', corelog_peer_config_names) | list | length == 0 }}
+corelog_peer_config_names: '(peer\.security\.protocol|peer\.tls\.|listener\.name\.peer\.|security\.inter\.broker\.|inter\.broker\.listener\.|controller\.listener\.)'
+
+# By corelog_peer_step, which filter_plugins/peer_tls.py explains. The CA has signed only this certificate, so it needs no host names.
+corelog_peer_configs: >-
+  {{ {'peer.security.protocol': 'SSL',
+      'listener.name.peer.ssl.keystore.location': '/etc/corelog/ansible-peer.pem',
+      'listener.name.peer.ssl.truststore.location': '/etc/corelog/ansible-peer-ca.crt',
+      'listener.name.peer.ssl.endpoint.identification.algorithm': ''}
+     | combine({'peer.tls.migration': ['accept', 'connect'][corelog_peer_step - 1]} if corelog_peer_step < 3 else {})
+     if corelog_peer_step > 0 else {} }}
+
 corelog_all_configs: >-
   {{ corelog_base_configs
+     | combine(corelog_peer_configs)
      | combine({'broker.rack': corelog_node.rack} if corelog_node.rack else {})
      | combine(corelog_reproduce_configs if corelog_action == 'reproduce' else {})
      | combine(corelog_configs) }}
@@ -86,6 +101,7 @@ corelog_request:
   config_hash: >-
     {{ ([corelog_all_configs, corelog_environment] if corelog_environment else corelog_all_configs)
        | to_json(sort_keys=true) | hash('sha256') if corelog_is_broker else '' }}
+  peer_step: "{{ corelog_peer_step }}"
   health_timeout: "{{ corelog_health_timeout | string }}"
   allow_stop: "{{ corelog_allow_stop if corelog_allow_stop is string else corelog_allow_stop | join(',') }}"
   command_config: "{{ corelog_command_config }}"

@@ -1,7 +1,9 @@
 //! The entry point of the `corelog` program.
 
+mod cli;
+
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    corelog::cli::main()
+    cli::main()
 }

@@ -192,24 +192,6 @@ mod tests {
     }
 
     #[test]
-    fn the_older_names_of_renamed_flags_still_work() {
-        let parse = |words: &[&str]| {
-            let cli = Cli::try_parse_from(["corelog-perf"].iter().chain(words));
-            cli.expect("the flag is known").command
-        };
-        for flag in ["--replication-factor", "--replication", "--copies"] {
-            let (run, size) = (parse(&["run", flag, "2"]), parse(&["size", flag, "2"]));
-            assert!(matches!(run, Command::Run(run) if run.replication == Some(2)));
-            assert!(
-                matches!(size, Command::Size(size) if size.demand.replication_factor == Some(2))
-            );
-        }
-        for flag in ["--reference", "--walkthrough"] {
-            assert!(matches!(parse(&["size", flag]), Command::Size(size) if size.walkthrough));
-        }
-    }
-
-    #[test]
     fn the_command_line_is_consistent() {
         use clap::CommandFactory;
         Cli::command().debug_assert();

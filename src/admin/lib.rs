@@ -21,7 +21,6 @@ mod node_metrics;
 mod process;
 mod readiness;
 mod registry_metrics;
-mod released_names;
 mod replica_metrics;
 mod series;
 mod server;
@@ -31,7 +30,6 @@ pub mod tool_metrics;
 
 use corelog_http::{own_client, viewer, worker};
 
-#[doc(hidden)]
 pub use commit::set_commit;
 pub use readiness::{Phase, Readiness};
 pub use server::{AdminError, AdminServer};

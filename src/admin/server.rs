@@ -84,7 +84,6 @@ struct Pages {
 impl AdminServer {
     /// Listens on `listener` and serves from a new thread. That thread inherits the caller's CPU affinity, so call this from a thread
     /// that is not pinned to a core. `schemas` adds the schema registry's metrics and pages.
-    #[doc(hidden)]
     pub fn start_with_registry(
         listener: &HostPort,
         metrics: MetricsRegistry,
@@ -195,7 +194,6 @@ impl AdminServer {
     }
 
     /// Adds the metric of the schema registry's backup to `/metrics`. A broker with a remote store exports it even if it runs no schema registry.
-    #[doc(hidden)]
     pub fn export_schema_backup(&self, metrics: BackupMetrics) {
         self.schema_backup.get_or_init(|| metrics);
     }

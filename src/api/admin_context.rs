@@ -29,7 +29,6 @@ pub trait AdminContext: Gate {
     fn controller(&self) -> &ControllerClient;
 
     /// The object store of tiered storage.
-    #[doc(hidden)]
     fn store(&self) -> Option<Store> {
         None
     }

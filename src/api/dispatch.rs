@@ -90,7 +90,6 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
 
 /// The most bytes that a request of this API collects from the shards before it builds its response. `None` if the default memory
 /// reservation for a response, `REPLY_GRANT_BYTES_MIN`, already covers that amount.
-#[doc(hidden)]
 pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     let bytes = match key {
         ApiKey::ConsumerGroupDescribe

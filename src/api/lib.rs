@@ -49,7 +49,6 @@ pub use groups::{
 pub use records::{
     delete_records, fetch, fetch_session_cache, list_offsets, offset_for_leader_epoch, produce,
 };
-#[doc(hidden)]
 pub use security::client_quotas::check_quota;
 pub use security::{sasl_session, scram_credentials, scram_login};
 pub use topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions};

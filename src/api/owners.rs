@@ -1,6 +1,5 @@
 //! Splits a request by the shards (per-core threads) that own its partitions, and reassembles the results in request order.
 
-use std::panic::UnwindSafe;
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -26,9 +25,6 @@ type Indexes = SmallVec<[usize; 2]>;
 pub struct ByOwner<T> {
     groups: Few<(ShardId, Indexes, Vec<T>)>,
 }
-
-/// As released. `SmallVec` would also demand `RefUnwindSafe`.
-impl<T> UnwindSafe for ByOwner<T> where T: UnwindSafe {}
 
 impl<T> Default for ByOwner<T> {
     fn default() -> Self {

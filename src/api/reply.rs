@@ -41,7 +41,6 @@ impl Reply {
         self
     }
 
-    #[doc(hidden)]
     pub fn size_bytes(&self) -> usize {
         self.pieces.iter().map(Bytes::len).sum()
     }

@@ -112,7 +112,6 @@ impl ReplyBudget {
     }
 
     /// Makes the connection's waiting fetches respond now with whatever records are available, so that their requests' memory is freed.
-    #[doc(hidden)]
     pub fn end_long_polls(&self) {
         self.polls_ended.notify();
     }
@@ -150,7 +149,6 @@ impl ReplyBudget {
     /// Reserves `bytes` for the data that a request collects from the shards, waiting until they are free. `bytes` is capped at the shard's
     /// limit, so one request always fits. The connection's earlier requests must already be completed. This first waits until their responses
     /// are sent, so that a client that reads slowly never holds a reservation that other clients wait for.
-    #[doc(hidden)]
     pub async fn collect(&self, bytes: usize) -> Collection {
         while self.used_bytes() > 0 {
             self.own.released.wait().await;
@@ -181,7 +179,6 @@ impl ReplyBudget {
 }
 
 /// A reservation for the data that a request collects from the shards. It is dropped, and so released, when the response is built.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Collection {
     account: Rc<Account>,
@@ -235,7 +232,6 @@ impl HeldReply {
 
     /// Checks whether the response may be built now, and returns `None` if so. An `OfState` response must wait while an oversized one keeps the
     /// shard over its memory limit. In that case, await the returned future and call this again.
-    #[doc(hidden)]
     pub fn lack_to_build(&self) -> Option<impl Future<Output = ()> + use<>> {
         let shard = &self.budget.shard;
         // This wait cannot deadlock: the oversized response is already being sent, and is freed when its client reads it or is disconnected.

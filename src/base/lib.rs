@@ -6,7 +6,6 @@
 //! Runs on: any thread.
 //! After a crash: nothing here survives.
 
-#[doc(hidden)]
 pub mod checked_json;
 pub mod config;
 pub mod metrics;

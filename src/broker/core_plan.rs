@@ -23,7 +23,6 @@ pub struct CorePlan {
 impl CorePlan {
     /// Plans the cores of this process. If too little memory or too few file descriptors make `cores=auto` run fewer shards than the CPUs
     /// allow, the second result is a message that names that resource.
-    #[doc(hidden)]
     pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
         let (available, quota) = (executor::available_cores(), CpuQuota::in_force());
         let may_pin = may_pin(config, pod::is_in_pod());

@@ -12,7 +12,6 @@ use corelog_metadata::{ClusterLevel, Ending, Loss, MetadataImage};
 use corelog_shard::log_dir::LogDir;
 use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::rings::{self, PreparedJournal};
-use corelog_storage::journal::stored::CrashEvidence;
 use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
 
 /// The most partitions that one log line names.

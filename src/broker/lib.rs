@@ -25,7 +25,6 @@ pub mod node;
 mod node_lifecycle;
 mod private_data;
 mod recovery;
-mod released_names;
 mod shard_executor;
 mod shard_limit;
 mod shard_queues;
@@ -91,7 +90,6 @@ pub enum StartError {
     Tls { listener: String, source: TlsError },
     #[error("cannot start the thread that reloads certificates: {0}")]
     TlsReload(std::io::Error),
-    #[doc(hidden)]
     #[error("remote.storage.url: {0}")]
     Store(#[from] OpenError),
     #[error(transparent)]
@@ -118,7 +116,6 @@ pub enum StartError {
     Executor(#[from] ExecutorError),
     #[error(transparent)]
     Admin(#[from] AdminError),
-    #[doc(hidden)]
     #[error(transparent)]
     Registry(#[from] RegistryError),
     #[error("cores={0}: this process is not allowed to use that core")]
@@ -127,7 +124,6 @@ pub enum StartError {
     Descriptors(#[from] TooFewDescriptors),
     #[error(transparent)]
     Memory(#[from] TooLittleMemory),
-    #[doc(hidden)]
     #[error(transparent)]
     LogDirs(#[from] LogDirsError),
     #[error("{0}: {RAISE_LIMIT}")]

@@ -310,7 +310,6 @@ impl MemoryBudget {
     }
 
     /// Describes the budget in one line, for the log and the preflight check.
-    #[doc(hidden)]
     pub fn summary(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {

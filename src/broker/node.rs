@@ -227,7 +227,6 @@ impl JoiningNode {
     }
 
     /// Gives the shards the object store of tiered storage.
-    #[doc(hidden)]
     pub fn with_store(self, store: Option<Store>) -> Self {
         Self { store, ..self }
     }

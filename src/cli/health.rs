@@ -104,7 +104,7 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
         wait(arguments)?
     } else {
         let mut cluster = arguments.cluster.connect()?;
-        let state = cluster.detailed_cluster_state()?;
+        let state = cluster.cluster_state()?;
         let mut report = check(&state, &cluster.node_faults()?, arguments)?;
         report.add_broker_faults(&mut cluster, &state, arguments);
         report.add_stalled_uploads(&mut cluster, &state);
@@ -158,11 +158,7 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             .take()
             .map_or_else(|| target.connect(), Ok)
             .and_then(|mut cluster| {
-                Ok((
-                    cluster.detailed_cluster_state()?,
-                    cluster.node_faults()?,
-                    cluster,
-                ))
+                Ok((cluster.cluster_state()?, cluster.node_faults()?, cluster))
             });
         let is_late = started.elapsed() >= limit;
         let result = match state {

@@ -30,7 +30,7 @@ mod man_pages;
 mod migrate;
 mod mirror;
 mod partition_choice;
-pub mod preflight;
+mod preflight;
 mod produce;
 mod quota;
 mod reassign;

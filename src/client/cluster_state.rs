@@ -32,8 +32,7 @@ const REMOTE_STORAGE: &str = "remote.storage.enable";
 impl Cluster {
     /// The cluster as the broker that answers sees it, with the replicas that each unverified
     /// leader waits for.
-    #[doc(hidden)]
-    pub fn detailed_cluster_state(&mut self) -> Result<ClusterState, ClientError> {
+    pub fn cluster_state(&mut self) -> Result<ClusterState, ClientError> {
         let (described, voters) = self.describe_with_voters()?;
         let controller = described.controller.map(NodeId);
         let brokers = described.nodes.iter().filter(|node| node.client.is_some());
@@ -74,7 +73,6 @@ impl Cluster {
     }
 
     /// The brokers that lead a partition with remote storage.
-    #[doc(hidden)]
     pub fn uploading_brokers(&mut self, state: &ClusterState) -> Result<Vec<Broker>, ClientError> {
         let names = (state.topics.iter()).map(|topic| Resource::Topic(topic.name.clone()));
         let tiered: BTreeSet<_> = self

@@ -99,7 +99,6 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
-    #[doc(hidden)]
     pub const GROUP: Self = Self::Other(GROUP_SOURCE);
 
     fn of(source: i8) -> Self {
@@ -174,7 +173,6 @@ pub type ResourceChanges = (Resource, Vec<ConfigChange>);
 /// A resource and the configs that are set on it, by name.
 pub type OwnConfigs = (Resource, BTreeMap<String, String>);
 
-#[doc(hidden)]
 pub type TopicConfigs = BTreeMap<String, Result<Vec<ConfigEntry>, ErrorCode>>;
 
 /// Longer lists of topics are sent in several requests.
@@ -189,14 +187,12 @@ impl Cluster {
         self.describe_target(&Target::of(resource))
     }
 
-    #[doc(hidden)]
     pub fn describe_group_configs(&mut self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_target(&Target::of_group(group))
     }
 
     /// The sorted ids of the groups that may have group configs. Kafka before 4.1 cannot list those, so on such a cluster this returns all
     /// groups that use the KIP-848 consumer protocol.
-    #[doc(hidden)]
     pub fn configured_groups(&mut self) -> Result<Vec<String>, ClientError> {
         let request =
             ListConfigResourcesRequest::default().with_resource_types(vec![GROUP_TYPE_ID]);
@@ -246,7 +242,6 @@ impl Cluster {
     }
 
     /// All configs of each topic, or the reason why that topic's configs were not returned. Leaves out deleted topics.
-    #[doc(hidden)]
     pub fn describe_topic_configs(
         &mut self,
         topics: &[String],
@@ -287,7 +282,6 @@ impl Cluster {
     }
 
     /// Fails as `alter_configs` would, but changes nothing.
-    #[doc(hidden)]
     pub fn validate_configs(
         &mut self,
         resource: &Resource,
@@ -297,7 +291,6 @@ impl Cluster {
     }
 
     /// The name and the value of the config that applies once `name` is deleted from the resource.
-    #[doc(hidden)]
     pub fn inherited_config(
         &mut self,
         resource: &Resource,
@@ -326,7 +319,6 @@ impl Cluster {
             .find_map(|synonym| Some((synonym.name.to_string(), synonym.value?.to_string()))))
     }
 
-    #[doc(hidden)]
     pub fn alter_group_configs(
         &mut self,
         group: &str,

@@ -53,7 +53,6 @@ pub fn decode_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>, CutShort> 
     Assignment::decode(bytes).map(|assignment| assignment.partitions)
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
     /// Ordered by topic.

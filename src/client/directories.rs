@@ -155,14 +155,12 @@ pub(super) fn asking_for_reserve() -> DescribeLogDirsRequest {
 
 impl Cluster {
     /// Describes the broker's log directories, in the order of its `log.dirs`. The used fraction of each matches what `df` shows.
-    #[doc(hidden)]
     pub fn directories(&mut self, broker: &Broker) -> Result<Vec<Directory>, ClientError> {
         let results = self.log_dir_results(broker, asking_for_reserve().with_topics(None))?;
         Ok(results.iter().map(Directory::from_wire).collect())
     }
 
     /// Like `directories`, without the replicas, which makes the response small.
-    #[doc(hidden)]
     pub fn directory_spaces(&mut self, broker: &Broker) -> Result<Vec<Directory>, ClientError> {
         let request = asking_for_reserve().with_topics(Some(Vec::new()));
         let results = self.log_dir_results(broker, request)?;
@@ -188,7 +186,6 @@ impl Cluster {
 
     /// Starts to move each replica to the log directory with the given path (AlterReplicaLogDirs). Naming a replica's current directory cancels
     /// its move. Returns the moves that the broker has rejected. After an error, it is safe to send all moves again.
-    #[doc(hidden)]
     pub fn move_to_directories(
         &mut self,
         broker: &Broker,

@@ -13,7 +13,6 @@ const VERSION: i16 = 3;
 
 impl Cluster {
     /// The level of each finalized feature. A broker before Kafka 2.4 has none.
-    #[doc(hidden)]
     pub fn finalized_features(&mut self) -> Result<BTreeMap<String, i16>, ClientError> {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(text("corelog"))

@@ -214,7 +214,6 @@ impl Fetched {
     }
 
     /// The headers of the complete batches. A truncated last batch is skipped.
-    #[doc(hidden)]
     pub fn headers(&self) -> impl Iterator<Item = RecordBatchHeader> {
         let mut rest: &[u8] = &self.records;
         std::iter::from_fn(move || {

@@ -162,7 +162,6 @@ impl Cluster {
     }
 
     /// Like [`Self::group`], with the ids of the members that hold up a rebalance. Only Corelog reports those.
-    #[doc(hidden)]
     pub fn group_with_blockers(
         &mut self,
         group: &str,

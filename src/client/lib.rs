@@ -17,19 +17,15 @@ pub mod configs;
 pub mod connection;
 pub mod consumer_protocol;
 pub mod delete_records;
-#[doc(hidden)]
 pub mod directories;
 pub mod elections;
 pub mod error;
 mod features;
 pub mod fetch;
-#[doc(hidden)]
 pub mod group_member;
 pub mod groups;
-#[doc(hidden)]
 pub mod heartbeat_member;
 pub mod isolation;
-#[doc(hidden)]
 pub mod lag;
 pub mod log_dirs;
 pub mod membership;
@@ -43,16 +39,12 @@ pub mod produce;
 pub mod quotas;
 pub mod range_assignor;
 pub mod reassignments;
-mod released_names;
 pub mod response_shapes;
 pub mod security;
 mod sequences;
-#[doc(hidden)]
 pub mod share;
-#[doc(hidden)]
 pub mod sizes;
 pub mod skew;
-#[doc(hidden)]
 pub mod time;
 pub mod topics;
 pub mod transactions;

@@ -36,7 +36,6 @@ pub struct DiskSpace {
 }
 
 /// The state of the local and remote tiers, as a replica of a topic with remote storage reports it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiers {
     pub local_bytes: u64,
@@ -48,7 +47,6 @@ pub struct Tiers {
     pub upload_stall: Option<Duration>,
 }
 
-#[doc(hidden)]
 pub type ReplicaTiers = BTreeMap<TopicPartition, Tiers>;
 
 impl Tiers {
@@ -69,7 +67,6 @@ impl Tiers {
 
 impl Cluster {
     /// Like `describe_log_dirs`, for one topic or for all, with the tiers of the replicas that have remote storage.
-    #[doc(hidden)]
     pub fn tiered_log_dirs(
         &mut self,
         broker: &Broker,
@@ -87,7 +84,6 @@ impl Cluster {
     }
 
     /// Whether the cluster needs a remote store: a topic is tiered, or objects remain to be deleted. Always false for brokers up to release 0.2.0.
-    #[doc(hidden)]
     pub fn needs_store(&mut self) -> Result<bool, ClientError> {
         let response = self.ask(&self.contact(), |connection| {
             connection.call(&asking_for_store_fault())
@@ -95,7 +91,6 @@ impl Cluster {
         Ok(response.unknown_tagged_fields.contains_key(&STORE_FAULT))
     }
 
-    #[doc(hidden)]
     pub fn store_fault(&mut self, broker: &Broker) -> Result<Option<StoreFault>, ClientError> {
         let response = self.ask(&broker.address, |connection| {
             connection.call(&asking_for_store_fault())

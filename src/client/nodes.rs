@@ -22,7 +22,6 @@ use corelog_metadata::health::NodeFault;
 
 /// How much the last heartbeat time that DescribeQuorum reports for a stopped node can vary between responses. The responding broker derives that
 /// time from the active controller's latest status report, whose age varies.
-#[doc(hidden)]
 pub const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 
 /// The cluster, as seen by the broker that responded.
@@ -55,7 +54,6 @@ impl Cluster {
         self.describe_with(&quorum)
     }
 
-    #[doc(hidden)]
     pub fn cluster_id(&mut self) -> Result<String, ClientError> {
         Ok(self.describe_brokers()?.cluster_id.to_string())
     }

@@ -40,7 +40,6 @@ impl OffsetAt {
 const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
 const LATEST_TIERED_TIMESTAMP: i64 = -5;
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TierOffsets {
     /// The offsets that are in the remote store. Empty if it has no record at or after the log start offset.
@@ -109,7 +108,6 @@ impl Cluster {
 
     /// Asks `leader` once for each partition's remote offset range and local log start offset. Partitions with an error are left out. The leader
     /// can answer even while the remote store is down.
-    #[doc(hidden)]
     pub fn tier_offsets_on(
         &mut self,
         leader: &Broker,

@@ -129,7 +129,6 @@ impl Cluster {
 
     /// A conditional append, which is a Corelog extension: appends the batch with `acks=all` only if the partition's log end offset is `end`.
     /// Otherwise the broker answers OFFSET_OUT_OF_RANGE. Does not retry.
-    #[doc(hidden)]
     pub fn produce_at(
         &mut self,
         at: &TopicPartition,

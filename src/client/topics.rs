@@ -33,13 +33,11 @@ impl Cluster {
     }
 
     /// Fails as `create_topic` would, and creates nothing.
-    #[doc(hidden)]
     pub fn validate_topic(&mut self, topic: &NewTopic) -> Result<(), ClientError> {
         self.send_creation(topic, BTreeMap::new(), true)
     }
 
     /// Creates a topic from manifests that are in the remote store. Only a Corelog broker with a remote store understands `manifests`.
-    #[doc(hidden)]
     pub fn restore_topic(
         &mut self,
         topic: &NewTopic,

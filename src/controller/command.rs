@@ -30,7 +30,6 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: Reply<Vec<Result<Arc<Topic>, CreateTopicError>>>,
     },
-    #[doc(hidden)]
     RestoreTopic {
         topic: Box<RestoredTopic>,
         validate_only: bool,
@@ -67,7 +66,6 @@ pub enum ControllerCommand {
     },
     /// Tiered storage requests: record a partition's new manifest (list of remote segments), or that a topic's deletion from the remote store
     /// has finished. The reply carries no result: the sender sees the outcome in the metadata.
-    #[doc(hidden)]
     ChangeRemoteLogs {
         requests: Vec<RemoteRequest>,
         reply: Reply<()>,
@@ -115,13 +113,11 @@ pub enum ControllerCommand {
     },
     /// Catches up with the active controller's metadata. Also stores `identity`, the record that proves which remote store belongs to this
     /// cluster, if it is a valid successor of the stored one. The reply is the resulting metadata image, or `None` if the outcome is unknown.
-    #[doc(hidden)]
     UpdateStoreIdentity {
         identity: Option<Box<StoreIdentity>>,
         reply: Reply<Option<Arc<MetadataImage>>>,
     },
     /// Records this broker's log directories and offline replicas in the metadata, unless the metadata already has the same report.
-    #[doc(hidden)]
     ReportLogDirs {
         report: Box<LogDirReport>,
         reply: Reply<Result<(), NotStored>>,
@@ -262,7 +258,6 @@ pub struct NewTopic {
 }
 
 /// A topic to create from data that is already in the remote store of tiered storage, under the topic id `id`.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredTopic {
     pub topic: NewTopic,
@@ -305,7 +300,6 @@ pub enum ConfigResource {
     Broker(NodeId),
     /// The cluster-wide defaults, which apply to every broker that does not override them.
     AllBrokers,
-    #[doc(hidden)]
     Group(String),
 }
 

@@ -31,7 +31,6 @@ mod membership;
 mod plan;
 mod proposals;
 mod quorum;
-mod released_names;
 mod requests;
 mod state;
 mod unknown_logs;
@@ -41,7 +40,6 @@ mod witnesses;
 pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};
 pub use clock::{ClockMemory, ClockWatch};
-#[doc(hidden)]
 pub use command::RestoredTopic;
 pub use command::{
     ConfigChange, ConfigResource, ControllerCommand, Election, Execution, MemberChange,
@@ -66,7 +64,6 @@ pub use log::{
 #[cfg(any(test, feature = "testing"))]
 pub use plan::LonePlanner;
 pub use plan::overrides_after;
-#[doc(hidden)]
 pub use plan::{
     ACL_BYTES_MAX, ACLS_MAX, ACLS_TEXT_BYTES_MAX, ENTRY_BYTES_MAX, QUOTA_ENTITIES_MAX,
     SCRAM_USERS_MAX,

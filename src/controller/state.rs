@@ -151,7 +151,6 @@ impl Controller {
     }
 
     /// Sets the broker's lifecycle state. `is_lifecycle_state_settled` returns true once the save has succeeded or failed.
-    #[doc(hidden)]
     pub fn set_lifecycle_state(&mut self, life: LifecycleState) {
         if let Stage::Member(membership) = &mut self.stage
             && let Some(epoch) = self.me.epoch
@@ -160,7 +159,6 @@ impl Controller {
         }
     }
 
-    #[doc(hidden)]
     pub fn is_lifecycle_state_settled(&self) -> bool {
         self.quorum().is_none_or(Quorum::is_state_saved)
     }

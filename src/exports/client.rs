@@ -32,13 +32,8 @@ pub mod cluster {
     pub use corelog_client::cluster::{Cluster, Topics};
 }
 
-#[doc(hidden)]
-pub mod cluster_state {}
-
 /// Describes and alters the configs of topics, brokers and groups.
 pub mod configs {
-    #[doc(hidden)]
-    pub use corelog_client::configs::TopicConfigs;
     pub use corelog_client::configs::{
         ConfigChange, ConfigEntry, ConfigSource, OwnConfigs, Resource, ResourceChanges,
     };
@@ -55,16 +50,11 @@ pub mod connection {
 /// Encodes and decodes the subscriptions and assignments that members of a consumer group exchange. The coordinator relays them as opaque
 /// bytes.
 pub mod consumer_protocol {
-    #[doc(hidden)]
-    pub use corelog_client::consumer_protocol::Assignment;
     pub use corelog_client::consumer_protocol::{
         CutShort, PROTOCOL_TYPE, decode_assignment, decode_subscription, encode_assignment,
         encode_subscription,
     };
 }
-
-#[doc(hidden)]
-pub mod delete_records {}
 
 /// Requests partition leader elections.
 pub mod elections {
@@ -81,11 +71,6 @@ pub mod fetch {
     pub use corelog_client::fetch::{Fetched, is_out_of_range};
 }
 
-#[doc(hidden)]
-pub mod group_member {
-    pub use corelog_client::group_member::{GroupMember, MemberSettings, Versions};
-}
-
 /// Admin requests to group coordinators about consumer groups, their members and their committed offsets.
 pub mod groups {
     pub use corelog_client::groups::{
@@ -93,28 +78,14 @@ pub mod groups {
     };
 }
 
-#[doc(hidden)]
-pub mod heartbeat_member {
-    pub use corelog_client::heartbeat_member::{Assigned, HeartbeatMember, OFFSET_COMMIT_VERSION};
-}
-
 /// The client's part of `read_committed`. A broker sends aborted records along with a list of their transactions, and the client drops them.
 pub mod isolation {
     pub use corelog_client::isolation::{TransactionFilter, wire_code};
 }
 
-#[doc(hidden)]
-pub mod lag {
-    pub use corelog_client::lag::{
-        Ends, GroupLag, MemberLag, PartitionLag, ends, partitions_of, total,
-    };
-}
-
 /// Requests the sizes of a broker's replicas and the usage of its disks.
 pub mod log_dirs {
     pub use corelog_client::log_dirs::{DiskSpace, LogDirs};
-    #[doc(hidden)]
-    pub use corelog_client::log_dirs::{ReplicaTiers, Tiers};
 }
 
 /// Consumer group membership with the classic protocol and the range assignor: join, receive an assignment, heartbeat, commit, leave.
@@ -138,8 +109,6 @@ pub mod murmur2 {
 
 /// Describes the brokers and voters of a cluster, adds or removes voters, and unregisters nodes.
 pub mod nodes {
-    #[doc(hidden)]
-    pub use corelog_client::nodes::HEARD_AT_JITTER_MS_MAX;
     pub use corelog_client::nodes::{DescribedCluster, DescribedNode};
 }
 
@@ -190,16 +159,9 @@ pub mod response_shapes {
 
 /// How a client secures its connections: TLS, a SASL login, or both, configured by Kafka's client properties.
 pub mod security {
-    #[doc(hidden)]
-    pub use corelog_client::security::read_properties;
     pub use corelog_client::security::{
         Security, SecurityArguments, SecurityConfigError, SecurityFailure, is_security_property,
     };
-}
-
-#[doc(hidden)]
-pub mod sizes {
-    pub use corelog_client::sizes::{ReplicaSizes, TopicSize};
 }
 
 /// Finds the hottest partitions, shards and keys of a topic, for `corelog topic hot` and the console.
@@ -207,11 +169,6 @@ pub mod skew {
     pub use corelog_client::skew::{
         HotKey, KEYS_VISIBLE_CONFIG, Load, Options, PartitionLoad, Period, ShardLoad, Skew, measure,
     };
-}
-
-#[doc(hidden)]
-pub mod time {
-    pub use corelog_client::time::{now, parse_duration, parse_time, parse_timeout};
 }
 
 /// Creates and deletes topics, and adds partitions to them.

@@ -27,7 +27,6 @@ pub mod mesh;
 pub mod net;
 pub mod os_error;
 pub mod random;
-mod released_names;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod sync;
@@ -41,7 +40,6 @@ pub use fs::bad_sectors;
 pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};
 pub use memory::{chunk, page_allocator, page_toucher, recv};
 pub use sync::{answer, event, fifo_lock, oneshot, semaphore};
-#[doc(hidden)]
 pub use test_hooks::fault_point;
 pub use test_hooks::{exercise, planted, reached};
 pub use threads::{blocking, parallel, periodic_thread, worker_pool};

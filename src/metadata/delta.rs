@@ -42,7 +42,6 @@ impl MetadataDelta {
 
 impl TopicChange {
     /// The partitions that gained a replica on `node` in this change, each with its topic. This includes a replica that was removed and added again.
-    #[doc(hidden)]
     pub fn new_replicas(
         &self,
         node: NodeId,

@@ -8,7 +8,6 @@ use super::record::MetadataRecord;
 use corelog_base::config::Overrides;
 
 /// Replaces all configs of one group.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct GroupSettingsRecord {
     pub group: String,
@@ -22,7 +21,6 @@ impl From<GroupSettingsRecord> for MetadataRecord {
 }
 
 /// The configs of all groups, by group id. Every group in the map has at least one config.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupConfigs(BTreeMap<Arc<str>, Overrides>);
 

@@ -198,7 +198,6 @@ impl MetadataImage {
         )
     }
 
-    #[doc(hidden)]
     pub fn group_configs(&self) -> &GroupConfigs {
         &self.group_configs
     }
@@ -209,7 +208,6 @@ impl MetadataImage {
     }
 
     /// The random ids (claims) that mark a remote store as this cluster's. `None` until a store is used at `ClusterLevel::StoreIdentity` or above.
-    #[doc(hidden)]
     pub fn store_identity(&self) -> Option<&StoreIdentity> {
         self.store_identity.as_deref()
     }

@@ -53,7 +53,6 @@ impl ClusterLevel {
     pub const NEWEST: Self = Self::SafeDefaults;
 
     /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
-    #[doc(hidden)]
     pub const SHARE_GROUPS: Self = Self::StoreIdentity;
 
     /// All cluster levels, oldest first.

@@ -29,19 +29,16 @@ mod nodes;
 mod partition;
 mod partition_request;
 mod partitions;
-#[doc(hidden)]
 pub mod placement;
 pub mod quota;
 mod reassignment;
 mod record;
 mod registration;
-mod released_names;
 mod remote;
 mod replica_counts;
 mod scram_credentials;
 mod security;
 pub mod shards;
-#[doc(hidden)]
 pub mod store_identity;
 mod topic;
 mod topic_table;
@@ -55,13 +52,11 @@ pub use client_quotas::{ClientQuotas, QuotaEntity, QuotaName, QuotaValue};
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use fault::BrokerFault;
-#[doc(hidden)]
 pub use group_configs::{GroupConfigs, GroupSettingsRecord};
 pub use growth::Growth;
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use level::{ClusterLevel, LevelSupport};
 pub use log_bounds::{LogBounds, ends_below_bounds, is_too_short_to_lead};
-#[doc(hidden)]
 pub use log_dirs::{LogDirGap, LogDirReport, ReportedLogDir, give_up_missing_logs};
 pub use member::{DirectoryId, Member, QuorumRole};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
@@ -74,7 +69,6 @@ pub use record::{
     ReplicationRecord, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
-#[doc(hidden)]
 pub use remote::{ManifestId, RemotePointer, RemoteRecord, RemoteRequest};
 pub use replica_counts::ReplicaCounts;
 pub use scram_credentials::ScramCredentials;

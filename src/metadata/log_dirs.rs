@@ -121,13 +121,11 @@ impl LogDirReport {
 
 impl Nodes {
     /// Whether the replica of `id` on `node` is in an offline log directory.
-    #[doc(hidden)]
     pub fn is_replica_offline(&self, node: NodeId, id: TopicPartition) -> bool {
         (self.log_dirs(node)).is_some_and(|report| report.has_offline_replica(id))
     }
 
     /// The view of the nodes that elections and ISR changes of partition `id` use: a broker whose replica of `id` is offline appears fenced.
-    #[doc(hidden)]
     pub fn for_partition(&self, id: TopicPartition) -> Cow<'_, Self> {
         let mut nodes = Cow::Borrowed(self);
         for report in self.log_dir_reports() {
@@ -141,7 +139,6 @@ impl Nodes {
 
 impl MetadataImage {
     /// Whether `node` must get no new replicas, because `cordoned.log.dirs` names all of its online log directories.
-    #[doc(hidden)]
     pub fn is_draining(&self, node: NodeId) -> bool {
         let overrides = self.broker_settings(Some(node));
         let Some(report) = self.nodes().log_dirs(node) else {

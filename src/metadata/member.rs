@@ -55,7 +55,6 @@ pub struct Member {
 
 /// A node's role in the Raft quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-#[rkyv(archived = ArchivedSeat, resolver = SeatResolver)] // As released in 0.2.0.
 pub enum QuorumRole {
     Voter,
     /// A former voter that came back with a new data directory, and so with another directory id. It becomes a voter again when it has caught up.

@@ -43,7 +43,6 @@ pub enum NodeRecord {
         fault: Option<BrokerFault>,
     },
     /// Replaces the broker's earlier report on its log directories. Since version 8 of the record format.
-    #[doc(hidden)]
     LogDirsReported(Box<LogDirReport>),
 }
 
@@ -131,12 +130,10 @@ impl Nodes {
     }
 
     /// The broker's latest report on its log directories.
-    #[doc(hidden)]
     pub fn log_dirs(&self, node: NodeId) -> Option<&LogDirReport> {
         self.log_dirs.get(&node).map(Arc::as_ref)
     }
 
-    #[doc(hidden)]
     pub fn log_dir_reports(&self) -> impl Iterator<Item = &LogDirReport> {
         self.log_dirs.values().map(Arc::as_ref)
     }

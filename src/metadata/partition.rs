@@ -131,7 +131,6 @@ impl Partition {
     }
 
     /// Whether the replica on `node` is in the ISR or the ELR, and so has all committed records.
-    #[doc(hidden)]
     pub fn is_eligible(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
@@ -147,7 +146,6 @@ impl Partition {
     }
 
     /// The log end that the replica on `node` has reported for the election, if any.
-    #[doc(hidden)]
     pub fn reported_log_end(&self, node: NodeId) -> Option<LogEnd> {
         Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }

@@ -93,16 +93,12 @@ pub enum MetadataRecord {
         bounds: Box<LogBounds>,
     },
     /// Changes the metadata of tiered storage. Since layout version 7.
-    #[doc(hidden)]
     Remote(Box<RemoteRecord>),
     /// Replaces all configs of one group. Since layout version 7.
-    #[doc(hidden)]
     GroupSettingsReplaced(Box<GroupSettingsRecord>),
     /// Sets the random ids (claims) that mark a remote store as this cluster's. Since layout version 8.
-    #[doc(hidden)]
     StoreIdentitySet(Box<StoreIdentity>),
     /// The shards of one broker's replicas. Only a snapshot has this record. Since layout version 9.
-    #[doc(hidden)]
     ShardsSet(Box<ShardsRecord>),
     /// The ids of the topics that were deleted last, oldest first. Only a snapshot has this record.
     /// Since layout version 10.
@@ -152,7 +148,6 @@ impl From<&PartitionRecord> for Partition {
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
-#[rkyv(archived = ArchivedCopiesRecord, resolver = CopiesRecordResolver)] // As released in 0.2.0.
 pub struct ReplicationRecord {
     pub elr: Vec<NodeId>,
     pub last_known: Vec<NodeId>,

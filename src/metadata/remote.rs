@@ -39,7 +39,6 @@ const FIRST_SEQUENCE: u64 = 1;
     rkyv::Serialize,
     rkyv::Deserialize,
 )]
-#[doc(hidden)]
 pub struct ManifestId {
     /// The sequence number of the commit that makes this manifest the partition's current one.
     pub sequence: u64,
@@ -50,7 +49,6 @@ pub struct ManifestId {
 }
 
 /// The state of one partition's remote log, as committed to the metadata log. The archived layout is part of the file format.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct RemotePointer {
     pub manifest: ManifestId,
@@ -73,7 +71,6 @@ impl RemotePointer {
 }
 
 /// A metadata record about tiered storage. Since version 7 of the record format.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum RemoteRecord {
     PointerSet {
@@ -116,7 +113,6 @@ impl RemoteRecord {
 }
 
 /// A change to a remote log that a broker requests from the controller. The broker learns the result from the metadata image.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteRequest {
     /// From the partition's leader: make `pointer` the state of the remote log. The leader epoch is in the manifest's id.
@@ -159,7 +155,6 @@ impl RemoteRequest {
     }
 }
 
-#[doc(hidden)]
 impl Topic {
     /// `remote.storage.enable`, which has no broker-wide default.
     pub fn is_tiered(&self) -> bool {
@@ -167,7 +162,6 @@ impl Topic {
     }
 }
 
-#[doc(hidden)]
 impl MetadataImage {
     /// The state of the partition's remote log. `None` until its first manifest is committed, and after tiered storage is switched off.
     pub fn remote_pointer(&self, id: TopicPartition) -> Option<&RemotePointer> {

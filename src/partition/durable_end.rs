@@ -57,7 +57,6 @@ impl DurableEnd {
         self.flush_messages == 1 || self.sync_required_end > synced
     }
 
-    #[doc(hidden)]
     pub fn durable_offset(&self) -> Offset {
         self.durable_offset
     }

@@ -177,7 +177,6 @@ impl Followers {
     }
 
     /// The in-sync follower with the highest durable end, and that offset. `preferred` wins a tie.
-    #[doc(hidden)]
     pub fn most_advanced(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
         let reported = self.in_sync().filter_map(|it| Some((it.node, it.durable?)));
         reported.max_by_key(|(node, durable)| (*durable, *node == preferred))
@@ -210,7 +209,6 @@ impl Followers {
 
     /// The offset up to which the log is committed, given that the leader's log is durable up to `own`. `None` while the high watermark
     /// cannot advance.
-    #[doc(hidden)]
     pub fn committed_up_to(&self, own: Offset) -> Option<Offset> {
         if self.are_too_few() {
             return Planted::HighWatermarkUnderMinIsr.is_here().then_some(own);

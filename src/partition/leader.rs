@@ -110,13 +110,11 @@ impl<A> Leader<A> {
         &mut self.followers
     }
 
-    #[doc(hidden)]
     pub fn leadership_transfer(&self) -> Option<LeadershipTransfer> {
         self.leadership_transfer
     }
 
     /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
-    #[doc(hidden)]
     pub fn begin_leadership_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
         self.leadership_transfer
             .get_or_insert(LeadershipTransfer { to, since: now });
@@ -124,7 +122,6 @@ impl<A> Leader<A> {
 
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
     /// is acknowledged only when the whole ISR has it.
-    #[doc(hidden)]
     pub fn set_leadership_transfer_paused(&mut self, is_paused: bool) {
         self.is_transfer_paused = is_paused;
     }

@@ -15,7 +15,6 @@ pub mod high_watermark;
 pub mod leader;
 pub mod pending_acks;
 pub mod recovery;
-mod released_names;
 pub mod replica;
 pub mod replication;
 pub mod share_window;

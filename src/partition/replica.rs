@@ -31,10 +31,8 @@ mod transaction_sync;
 mod transactions;
 
 use commit_syncs::CommitSyncs;
-pub use losses::KeepsLossMarks;
-pub use mirror::AcceptsCopies;
 pub use producer_refusal::ProducerRefusal;
-pub use transaction_sync::{SyncsTransactions, TransactionSync};
+pub use transaction_sync::TransactionSync;
 
 /// How long a new leader waits for its followers to report their log ends before it serves fetches below its own high watermark. After that
 /// time, the controller has fenced any silent follower.
@@ -301,7 +299,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// The high watermark as an exact byte position.
-    #[doc(hidden)]
     pub fn committed_mark(&self) -> LogMark {
         self.committed_mark.mark()
     }
@@ -335,7 +332,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
     /// Returns the waiting fetches that now have enough bytes.
     #[must_use]
-    #[doc(hidden)]
     pub fn on_leader_high_watermark(
         &mut self,
         subscription: u64,
@@ -361,7 +357,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends a run of batches received from the leader. Returns the run as the error if the log cannot accept it yet.
-    #[doc(hidden)]
     pub fn append_replicated(
         &mut self,
         run: ReplicatedRun,

@@ -116,7 +116,6 @@ impl Inflow {
         Ok(self.message_with_fields().await?.0)
     }
 
-    #[doc(hidden)]
     pub async fn message_with_fields(&mut self) -> Result<(Vec<u8>, TaggedFields), StreamEnd> {
         let (kind, body) = self.frame(&[FrameKind::Message, FrameKind::Fields]).await?;
         if kind == FrameKind::Message {
@@ -194,7 +193,6 @@ impl Outflow {
             .await
     }
 
-    #[doc(hidden)]
     pub async fn send_with_fields(
         &mut self,
         message: &[u8],

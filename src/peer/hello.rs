@@ -95,7 +95,6 @@ impl Identity {
 
     /// Whether this node's data directory is outdated, for example restored from a backup: the registration shows that it has served in a later
     /// broker epoch than the one that it stores. The node may then have lost Raft votes and entries too.
-    #[doc(hidden)]
     pub fn has_outdated_directory(&self, broker: &Registration) -> bool {
         broker.directory == self.directory
             && broker.incarnation != self.incarnation

@@ -20,7 +20,6 @@ mod local;
 mod message;
 mod network;
 mod refusal;
-mod released_names;
 pub mod replication_message;
 pub mod shard_call;
 mod shard_stream;
@@ -43,6 +42,5 @@ pub use network::PeerNetwork;
 pub use refusal::{Refusal, RefusalCounts};
 pub use shard_stream::ShardStream;
 pub use stream::StreamEnd;
-#[doc(hidden)]
 pub use tagged_fields::{Tag, TaggedFields};
 pub use transport::PeerTransport;

@@ -59,7 +59,6 @@ pub struct Heartbeat {
 
 /// A node's acknowledgement of a heartbeat. From these, a broker derives its lease: the period in which the controller will not fence it.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-#[rkyv(archived = ArchivedHeard, resolver = HeardResolver)] // As released in 0.2.0.
 pub struct HeartbeatAck {
     /// The incarnation id of the heartbeat's sender.
     pub incarnation: u128,

@@ -77,7 +77,6 @@ impl PeerNetwork {
     }
 
     /// Sets the number of registered brokers. The more there are, the fewer TLS handshakes this node may have in flight to each.
-    #[doc(hidden)]
     pub fn set_broker_count(&self, count: usize) {
         self.local.transport.set_broker_count(count);
     }

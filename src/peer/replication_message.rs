@@ -55,7 +55,6 @@ const HAS_CONSUMERS_INDEX: PartitionIndex = PartitionIndex(-2);
 
 impl Report {
     /// Adds `status` in the form that the nodes of a cluster at `level` understand, and returns the report's tagged fields.
-    #[doc(hidden)]
     pub fn attach_status(&mut self, status: FollowerStatus, level: ClusterLevel) -> TaggedFields {
         let mut fields = TaggedFields::default();
         if level >= ClusterLevel::Tiering {
@@ -69,7 +68,6 @@ impl Report {
 
     /// Takes the follower's status from the tagged fields or from the report's last items. Accepts both forms, because the follower may see a new
     /// cluster level before or after its leader.
-    #[doc(hidden)]
     pub fn detach_status(&mut self, fields: &TaggedFields) -> FollowerStatus {
         let of_items = self.pop_status();
         FollowerStatus {
@@ -185,15 +183,12 @@ pub enum Cut {
     Refill(Offset),
     /// Like `StartOver`, but the remote store has the records below this offset, so the follower rebuilds its log state from the store. Needs
     /// `ClusterLevel::Tiering`.
-    #[doc(hidden)]
     Evicted(Offset),
     /// Like `StartOver`, for a tiered log whose earlier records neither the remote store nor a running replica has. The follower moves its segments
     /// aside instead of deleting them, and continues at this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
-    #[doc(hidden)]
     Unavailable(Offset),
     /// The follower must copy again the records that it has deleted from its local disk under tiered storage. It leaves the ISR and asks for a
     /// repair of its whole log. Sent only to a follower that has reported how far it has deleted its local segments.
-    #[doc(hidden)]
     Recopy,
 }
 

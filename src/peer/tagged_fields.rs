@@ -15,19 +15,16 @@ use super::refusal::Refusal;
 use corelog_base::model::Offset;
 
 /// The tags of the optional fields. A tag's number is never reused for another meaning.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tag {
     /// `FollowerStatus::has_consumers`, in a follower's report to its leader.
     HasConsumers = 0,
     /// `FollowerStatus::guard_level` (how full the disk is), in a follower's report to its leader.
     GuardLevel = 1,
+    /// See `push_evicted_ends`.
+    EvictedEnds = 2,
 }
 
-/// The tag of `push_evicted_ends`, in a follower's report. It is not in `Tag`, because that enum is released API and cannot get new variants.
-const EVICTED_ENDS_TAG: u16 = 2;
-
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaggedFields(Vec<u8>);
 
@@ -56,7 +53,7 @@ impl TaggedFields {
 
     /// Reads a numeric field. Returns 0 if the field is absent. Bytes after the eighth are ignored, so that later releases can use them.
     pub fn number(&self, tag: Tag) -> u64 {
-        let bytes = self.value(tag as u16).iter().take(size_of::<u64>()).rev();
+        let bytes = self.value(tag).iter().take(size_of::<u64>()).rev();
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 
@@ -66,7 +63,7 @@ impl TaggedFields {
         let length =
             u16::try_from(size_of_val(ends)).expect("a report has a limited number of items");
         if length > 0 {
-            self.0.extend(EVICTED_ENDS_TAG.to_le_bytes());
+            self.0.extend((Tag::EvictedEnds as u16).to_le_bytes());
             self.0.extend(length.to_le_bytes());
             self.0
                 .extend(ends.iter().flat_map(|end| end.0.to_le_bytes()));
@@ -74,13 +71,14 @@ impl TaggedFields {
     }
 
     pub fn evicted_ends(&self) -> impl Iterator<Item = Offset> {
-        let (ends, _) = self.value(EVICTED_ENDS_TAG).as_chunks();
+        let (ends, _) = self.value(Tag::EvictedEnds).as_chunks();
         ends.iter().map(|end| Offset(i64::from_le_bytes(*end)))
     }
 
-    fn value(&self, tag: u16) -> &[u8] {
+    fn value(&self, tag: Tag) -> &[u8] {
         let mut rest = &self.0[..];
-        let found = std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag);
+        let found =
+            std::iter::from_fn(|| take_field(&mut rest)).find(|field| field.0 == tag as u16);
         found.map_or(&[], |(_, value)| value)
     }
 }

@@ -1,18 +1,8 @@
-//! Defines the messages about transactions between shards of different brokers. They need `ClusterLevel::Security`. The shard that has
-//! requests connects, and each message is one `Message` frame.
-//!
-//! ```text
-//! caller -> owner   | frame header | Requests (rkyv)  |
-//! owner -> caller   | frame header | Responses (rkyv) |
-//! ```
-//!
-//! The owner (the shard that has the partition) starts the requests in order and answers each when it is done. A message without items is a
-//! heartbeat. The rkyv layout of these types is the wire format. Shards use the enums of `shard_call`, which add variants to the ones here.
+//! The requests and responses about transactions that `shard_call` carries. The rkyv layout of these
+//! types is the wire format.
 
 use super::frame::PIECE_BYTES;
-use super::refusal::Refusal;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
-use corelog_io::archive;
 
 /// The most partitions in one request. A transaction with more partitions on one shard sends several requests.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 512;
@@ -42,24 +32,6 @@ pub(crate) const PADDING_BYTES_MAX: usize = 16;
 pub struct RequestNumber(pub u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub struct Requests {
-    pub from_shard: u16,
-    /// The number of this connection. It increases with each connection that the calling shard opens, until the process exits.
-    pub connection: u64,
-    pub items: Vec<(RequestNumber, Request)>,
-}
-
-pub type Responses = Vec<(RequestNumber, Response)>;
-
-#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum Request {
-    /// From a partition's leader to the transaction's coordinator: verify that the partition is in the transaction (KIP-890).
-    Verify(Verify),
-    /// From a coordinator to the leader of the partitions.
-    WriteMarkers(WriteMarkers),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Verify {
     /// The partition of `__transaction_state` that holds the transactional id.
     pub coordinator: TopicPartition,
@@ -80,13 +52,6 @@ pub struct WriteMarkers {
     pub is_v2: bool,
     /// The partitions, each with the leader epoch that the coordinator knows.
     pub partitions: Vec<(TopicPartition, LeaderEpoch)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum Response {
-    Verify(Verification),
-    /// One result for each partition, in the request's order.
-    WriteMarkers(Vec<MarkerResult>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -134,47 +99,6 @@ pub(crate) fn result_bytes(results: &[MarkerResult]) -> usize {
     results.len() * size_of::<ArchivedMarkerResult>()
 }
 
-impl Requests {
-    pub fn decode(body: &[u8]) -> Result<Self, Refusal> {
-        let requests: Self = archive::decode(body).map_err(Refusal::body)?;
-        if requests.items.iter().all(|(_, request)| request.is_valid()) {
-            Ok(requests)
-        } else {
-            Err(Refusal::body("a transaction request is out of range"))
-        }
-    }
-}
-
-impl Request {
-    /// Whether the request may be sent and executed. A valid request and its response each fit into a message.
-    pub fn is_valid(&self) -> bool {
-        match self {
-            Self::Verify(verify) => verify.is_valid(),
-            Self::WriteMarkers(markers) => markers.is_valid(),
-        }
-    }
-
-    /// The most bytes that the request adds to a message.
-    pub fn size_bytes_max(&self) -> usize {
-        let list_bytes = match self {
-            Self::Verify(verify) => verify.transactional_id.len(),
-            Self::WriteMarkers(markers) => markers.list_bytes(),
-        };
-        size_of::<rkyv::Archived<(RequestNumber, Self)>>() + PADDING_BYTES_MAX + list_bytes
-    }
-}
-
-impl Response {
-    /// The most bytes that the response adds to a message.
-    pub fn size_bytes_max(&self) -> usize {
-        let list_bytes = match self {
-            Self::Verify(_) => 0,
-            Self::WriteMarkers(results) => result_bytes(results),
-        };
-        size_of::<rkyv::Archived<(RequestNumber, Self)>>() + PADDING_BYTES_MAX + list_bytes
-    }
-}
-
 /// Removes as many items from the front of `queue` as fit into one message.
 pub fn take_message<T>(
     queue: &mut std::collections::VecDeque<(RequestNumber, T)>,
@@ -195,7 +119,10 @@ mod tests {
     use std::collections::VecDeque;
 
     use super::*;
+    use crate::refusal::Refusal;
+    use crate::shard_call::{Request, Requests, Response, Responses};
     use corelog_base::model::{PartitionIndex, TopicId};
+    use corelog_io::archive;
 
     const PARTITION: TopicPartition = TopicPartition {
         topic: TopicId::ZERO,

@@ -13,7 +13,6 @@ mod log;
 mod metrics;
 mod reader;
 mod registry;
-mod released_names;
 mod rest;
 mod rules;
 mod state;

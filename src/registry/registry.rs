@@ -95,7 +95,6 @@ impl Registry {
         &self.store.worker
     }
 
-    #[doc(hidden)]
     pub fn metric_values(&self) -> Vec<MetricValue> {
         self.metrics.metric_values(&self.store)
     }

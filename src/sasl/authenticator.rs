@@ -119,7 +119,6 @@ impl Authenticator {
 
     /// Whether the issuer's signing keys are being reloaded. Does not block. A login that failed with [`TokenError::UnknownKey`] should wait while
     /// this is true, and then be checked once more.
-    #[doc(hidden)]
     pub fn is_reloading_keys(&self) -> bool {
         (self.tokens.as_ref()).is_some_and(|(source, _)| source.is_reloading(RELOAD_WAIT_MAX))
     }

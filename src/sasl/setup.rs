@@ -50,7 +50,6 @@ impl Authenticator {
     }
 
     /// The checks of `for_listener` that need no file, no secret and no token issuer.
-    #[doc(hidden)]
     pub fn check_configs(config: &BrokerConfig, listener: &str) -> Result<(), SetupError> {
         let settings = config.sasl_settings(listener);
         let settings = settings.map_err(|error| error.to_string());

@@ -18,7 +18,6 @@ pub mod pace;
 pub mod pending_logins;
 pub mod per_ip;
 mod rate;
-mod released_names;
 pub mod response_order;
 pub mod roster;
 mod shard_choice;

@@ -57,7 +57,6 @@ impl ConnectionActivity {
     }
 
     /// Awaits a delay that the broker causes, such as a quota. The delay does not count towards the timeout of a partly received request.
-    #[doc(hidden)]
     pub async fn pause_request_timeout<T>(
         &self,
         clock: &Clock,

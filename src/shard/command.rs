@@ -60,12 +60,10 @@ pub enum Command {
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
     /// Lets a fetch session watch idle partitions for changes. The reply says for each item whether the owning shard has registered the watch.
     Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
-    ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
-    /// Like `ListOffsets`, with the request's own timeout for lookups in the remote store.
-    #[doc(hidden)]
-    ListOffsetsWithin(
+    /// The duration is the request's own timeout for lookups in the remote store.
+    ListOffsets(
         Vec<ListOffsetsItem>,
-        Duration,
+        Option<Duration>,
         ReplyTo<Vec<ListOffsetsReply>>,
     ),
     EpochEnds(Vec<EpochEndItem>, ReplyTo<Vec<EpochEndReply>>),
@@ -85,21 +83,15 @@ pub enum Command {
     /// Flushes and checkpoints all partitions. Nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
     /// Lets a fetch session watch partitions for their next change. Unlike `Watch`, this needs no reply, because a read of them follows.
-    #[doc(hidden)]
     WatchChanges(Vec<(ReadItem, Weak<Watch>)>),
-    #[doc(hidden)]
     Share(Box<ShareCommand>),
     /// Asks what the logs have lost in crashes. A reply is `None` unless the shard leads the partition and knows its log end.
-    #[doc(hidden)]
     Losses(Vec<TopicPartition>, ReplyTo<Vec<Option<ReplicaLosses>>>),
     /// Precedes an operator's markers. A reply is true if a coordinator has aborted the whole transaction, so the marker is not needed.
-    #[doc(hidden)]
     AbortIfTracked(Vec<MarkerItem>, ReplyTo<Vec<Result<bool, PartitionError>>>),
     /// The part of `AbortIfTracked` that a transaction coordinator executes.
-    #[doc(hidden)]
     ForcedAborts(Vec<ForcedAbort>, ReplyTo<Vec<Tracking>>),
     /// Asks which records the replicas of the shard cannot read.
-    #[doc(hidden)]
     DamagedRecords(ReplyTo<Vec<DamagedRecords>>),
     /// Reads batches for the repair of another replica.
     RepairReads(Vec<RepairRead>, ReplyTo<Vec<RepairPiece>>),
@@ -168,7 +160,6 @@ pub enum PartitionError {
     OnlyCompacted,
     #[error("{0}")]
     Read(Arc<ReadError>),
-    #[doc(hidden)]
     #[error("{0}")]
     Remote(Arc<StoreError>),
     #[error("cannot write the checkpoint: {0}")]
@@ -343,7 +334,6 @@ pub struct Unread {
     /// The most bytes that one read can return. A read from disk returns less than a read from memory.
     pub at_once_bytes: usize,
     /// The records are in the remote store, and their download has delivered nothing yet.
-    #[doc(hidden)]
     pub is_downloading: bool,
 }
 
@@ -410,11 +400,9 @@ pub struct LogSize {
     /// The size of the log on the local disk.
     pub size_bytes: u64,
     /// The sizes and offsets of tiered storage. `None` unless the topic has remote storage.
-    #[doc(hidden)]
     pub tiers: Option<Tiers>,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiers {
     pub remote_bytes: u64,

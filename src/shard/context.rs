@@ -184,13 +184,11 @@ impl ShardContext {
     }
 
     /// The object store of tiered storage. `None` unless `remote.log.storage.system.enable` is set.
-    #[doc(hidden)]
     pub fn store(&self) -> Option<&Store> {
         self.budgets.store.as_ref()
     }
 
     /// Where this cluster keeps a partition's objects in the store.
-    #[doc(hidden)]
     pub fn store_location(&self, partition: TopicPartition) -> Location {
         let cluster = self.image.borrow().cluster_id();
         Location { cluster, partition }

@@ -13,7 +13,6 @@ use corelog_base::record::crc::take_checksummed_bytes;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::reached::Reached;
-use corelog_partition::replica::AcceptsCopies;
 use corelog_writer::Writer;
 
 /// The longest interval between two ticks.

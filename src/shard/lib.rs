@@ -34,7 +34,6 @@ mod partition_queue;
 mod parts;
 mod pinned_buffers;
 mod read;
-mod released_names;
 mod remote;
 mod replication;
 mod reply_group;

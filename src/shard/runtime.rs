@@ -37,7 +37,6 @@ use corelog_io::planted::Planted;
 use corelog_io::work_meter::{self, WorkMeter, spawn_metered};
 use corelog_io::{executor, exercise};
 use corelog_metadata::MetadataImage;
-use corelog_partition::replica::KeepsLossMarks;
 use corelog_peer::{ShardStream, Target};
 use corelog_writer::log_dir::LogDir;
 
@@ -59,7 +58,6 @@ pub struct Shard {
 
 impl Shard {
     /// Hosts the partitions, and starts the shard's permanent tasks.
-    #[doc(hidden)]
     pub fn start_in(
         setup: ShardSetup,
         log_dirs: ShardLogDirs,
@@ -247,10 +245,7 @@ impl Shard {
                 parts.applier.preview(&image);
                 parts.context.router().answer(reply, ());
             }
-            Command::ListOffsets(items, reply) => self.list_offsets(items, None, reply),
-            Command::ListOffsetsWithin(items, timeout, reply) => {
-                self.list_offsets(items, Some(timeout), reply)
-            }
+            Command::ListOffsets(items, timeout, reply) => self.list_offsets(items, timeout, reply),
             Command::EpochEnds(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
                     parts.lookups.epoch_end(item).await
@@ -384,7 +379,6 @@ impl Shard {
         self.parts.context.send_turns()
     }
 
-    #[doc(hidden)]
     pub fn budgets(&self) -> &SharedBudgets {
         self.parts.context.budgets()
     }
@@ -402,12 +396,10 @@ impl Shard {
         self.parts.context.log_dir()
     }
 
-    #[doc(hidden)]
     pub fn log_dirs(&self) -> &LogDirs {
         self.parts.context.log_dirs()
     }
 
-    #[doc(hidden)]
     pub fn store(&self) -> Option<&corelog_tiering::Store> {
         self.parts.context.store()
     }

@@ -36,7 +36,6 @@ pub struct SharedBudgets {
 }
 
 impl SharedBudgets {
-    #[doc(hidden)]
     pub fn with_store(store: Option<Store>) -> Self {
         Self {
             store,
@@ -44,7 +43,6 @@ impl SharedBudgets {
         }
     }
 
-    #[doc(hidden)]
     pub fn share_sessions(&self) -> &ShareSessions {
         &self.share_sessions
     }

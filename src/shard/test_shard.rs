@@ -187,7 +187,7 @@ impl TestShard {
         }
         journal.hold_only(&[].into()).unwrap();
         OpenRing::open(
-            corelog_storage::released_names::prepare(data, 1, Self::RING_BYTES)
+            corelog_storage::shorthands::prepare(data, 1, Self::RING_BYTES)
                 .unwrap()
                 .remove(0),
         )

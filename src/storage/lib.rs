@@ -19,7 +19,6 @@ pub mod high_watermarks;
 pub mod index;
 pub mod journal;
 pub mod leader_epochs;
-#[doc(hidden)]
 pub mod local_start;
 pub mod log;
 pub mod loss_marks;
@@ -27,13 +26,14 @@ pub mod marks;
 pub mod producers;
 pub mod reading;
 pub mod recovery;
-pub mod released_names;
 pub mod replicated_run;
 pub mod retention;
 pub mod scrub_files;
 mod search;
 pub mod segment;
 pub mod set_aside;
+#[cfg(any(test, feature = "testing"))]
+pub mod shorthands;
 pub mod snapshot;
 pub mod transactions;
 pub mod verify;

@@ -58,7 +58,6 @@ struct Body {
 
 impl LocalStart {
     /// The local start of a log whose `evicted` offsets are only in the remote store, with no known leader epochs or producers below it.
-    #[doc(hidden)]
     pub fn without_state(partition: TopicPartition, evicted: Range<Offset>) -> Self {
         Self {
             partition,

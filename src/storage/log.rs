@@ -43,7 +43,6 @@ mod newest_batches;
 mod read_plan;
 mod writes;
 
-pub use history::History;
 use newest_batches::NewestBatches;
 pub use read_plan::{
     Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
@@ -201,7 +200,6 @@ impl Log {
     }
 
     /// The first offset that can be read from the segments. The records from `start` up to here are only in the remote store.
-    #[doc(hidden)]
     pub fn local_start(&self) -> Offset {
         self.start.max(self.base())
     }
@@ -264,7 +262,6 @@ impl Log {
     }
 
     /// The total size of the segments that hold `offset` or any later offset.
-    #[doc(hidden)]
     pub fn bytes_from(&self, offset: Offset) -> u64 {
         let sealed = self.sealed.iter_from(offset);
         sealed.map(|segment| segment.size().0).sum::<u64>() + self.active.size().0
@@ -345,7 +342,6 @@ impl Log {
     }
 
     /// Appends replicated batches, which already have offsets and epochs and start at the log end. `admission` must have returned `Now`.
-    #[doc(hidden)]
     pub fn append_replicated(
         &mut self,
         run: ReplicatedRun,
@@ -427,7 +423,6 @@ impl Log {
     }
 
     /// Attaches a producer snapshot, for tiered storage, to the segment that was just rolled. Sealing the segment writes it to a `.roll` file.
-    #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self, snapshot: RollSnapshot) {
         self.sealed.keep_roll_snapshot(snapshot);
     }
@@ -528,7 +523,6 @@ impl Log {
     }
 
     /// Drops entries from the active segment's indexes to save memory; see [`IndexBuilder::thin`]. No checkpoint may be in flight.
-    #[doc(hidden)]
     pub fn thin_active_indexes(&mut self, spacing_bytes: u64) {
         self.active.thin_indexes(spacing_bytes);
     }
@@ -582,7 +576,6 @@ impl Log {
 
     /// Removes and returns the sealed segments below `to`, which the remote store has. The log start offset does not change. The new local start
     /// offset must already be on disk. The caller must delete the segments' files.
-    #[doc(hidden)]
     pub fn evict_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
         self.epochs.truncate_from_start(self.start);
         let evicted = self.sealed.drop_below(to);

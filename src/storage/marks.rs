@@ -90,21 +90,18 @@ impl LogMarks {
     }
 
     /// How many of the bytes appended since the log was opened are written to the journal or the segments.
-    #[doc(hidden)]
     #[inline]
     pub fn written_bytes(&self) -> u64 {
         self.written.bytes
     }
 
     /// The end of the bytes copied to the ack buffer, counted in bytes since the log was opened.
-    #[doc(hidden)]
     #[inline]
     pub fn buffered_bytes(&self) -> u64 {
         self.buffered.bytes
     }
 
     /// Whether some durable bytes are only in the ack buffer, and not yet written to the journal or the segment.
-    #[doc(hidden)]
     #[inline]
     pub fn has_buffered_writes(&self) -> bool {
         self.buffered.bytes > self.written.bytes

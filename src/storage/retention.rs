@@ -95,7 +95,6 @@ impl DueSegments {
     }
 
     /// Like `of`, for the local retention of a tiered log. Here a record timestamp in the future does not delay the deletion of the local segment.
-    #[doc(hidden)]
     pub fn to_evict(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> Self {
         Self::by(AgeBasis::RecordsOrWrite, log, rules, below, now)
     }

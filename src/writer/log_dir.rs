@@ -57,7 +57,6 @@ impl LogDir {
     }
 
     /// The log directories of one broker.
-    #[doc(hidden)]
     pub fn of_broker(directories: Vec<(PathBuf, StoredJournal)>) -> Vec<Self> {
         let (is_only, rates) = (directories.len() == 1, Arc::default());
         let all = directories.into_iter();
@@ -108,7 +107,6 @@ impl LogDir {
     }
 
     /// The usage of the directory's file system, as last measured.
-    #[doc(hidden)]
     pub fn space(&self) -> DirectorySpace {
         *(self.inner.space.lock()).unwrap_or_else(PoisonError::into_inner)
     }

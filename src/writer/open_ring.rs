@@ -18,7 +18,6 @@ pub fn partitions_file(ring: &OpenRing) -> RingPartitionsFile {
 }
 
 impl OpenRing {
-    #[doc(hidden)]
     #[must_use]
     pub fn with_ack_buffer(self, ack_buffer: Option<PreparedAckBuffer>) -> Self {
         Self { ack_buffer, ..self }

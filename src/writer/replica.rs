@@ -2,7 +2,7 @@
 
 use corelog_base::model::{LogMark, Offset};
 use corelog_partition::fetch_waiters::WaitsForBytes;
-use corelog_partition::replica::{Replica, SyncsTransactions};
+use corelog_partition::replica::Replica;
 use corelog_storage::log::Log;
 use corelog_storage::producers::producer_state::ProducerState;
 
@@ -44,7 +44,7 @@ impl<A, W: WaitsForBytes> WrittenReplica for Replica<A, W> {
     }
 
     fn required_sync_end(&self) -> Offset {
-        SyncsTransactions::required_sync_end(self)
+        Self::required_sync_end(self)
     }
 
     fn has_unwritten_transactions(&self) -> bool {

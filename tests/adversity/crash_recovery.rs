@@ -11,7 +11,7 @@ use corelog_io::chunk::ChunkPool;
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::journal::block::BlockBuilder;
 use corelog_storage::reading::byte_run::ByteRun;
-use corelog_storage::released_names::prepare;
+use corelog_storage::shorthands::prepare;
 
 use crate::broker::{Broker, corelog, new_directory, until};
 use crate::memory::memory_group;

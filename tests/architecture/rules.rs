@@ -114,7 +114,6 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
         upper_modules,
         shard_folders,
         recovery_decisions,
-        main_only_calls_cli,
         inner_crates_only,
         perf_layers,
         files_through_io,
@@ -189,22 +188,6 @@ fn folder_order(source: Source<'_>, parent: &[&str], folders: &[&str]) -> Vec<Vi
             inside.and_then(<[_]>::first).is_some_and(is_later)
         })
         .map(|path| source.violation(path.line, "a part of the shard uses a later one"))
-        .collect()
-}
-
-fn main_only_calls_cli(source: Source<'_>) -> Vec<Violation> {
-    if source.path != "src/main.rs" {
-        return Vec::new();
-    }
-    root_modules(&tokens(source.text), "corelog", None)
-        .into_iter()
-        .filter(|import| import.name != "cli")
-        .map(|import| {
-            source.violation(
-                import.line,
-                format!("main.rs only calls cli, not {}", import.name),
-            )
-        })
         .collect()
 }
 
@@ -390,16 +373,6 @@ mod planted {
         }
         let fine = "use crate::{model::Offset, record::x}; use super::y;";
         assert!(reasons("src/base/record/crc.rs", fine).is_empty());
-    }
-
-    #[test]
-    fn a_wrong_import_in_main_is_found() {
-        assert_found(
-            "src/main.rs",
-            "fn main() { corelog::broker::start() }",
-            "main.rs only calls cli",
-        );
-        assert!(reasons("src/main.rs", "fn main() { corelog::cli::main() }").is_empty());
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use corelog_base::config::{Loaded, parse_properties};
+use corelog_base::config::{LoadError, Loaded, Sources, parse_properties};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -65,6 +65,13 @@ pub(super) fn run_java(program: &str, input: &str) -> String {
 
 static CONFIGS_OF_KAFKA: LazyLock<String> = LazyLock::new(|| run_java(LIST_CONFIGS, ""));
 
+fn load(assignments: &[String]) -> Result<Loaded, LoadError> {
+    Loaded::from_sources(&Sources {
+        assignments,
+        ..Sources::default()
+    })
+}
+
 #[test]
 fn every_default_of_apache_kafka_is_accepted() {
     let defaults: Vec<String> = CONFIGS_OF_KAFKA
@@ -73,7 +80,7 @@ fn every_default_of_apache_kafka_is_accepted() {
         .map(str::to_owned)
         .collect();
     assert!(defaults.len() > 250, "{} defaults", defaults.len());
-    if let Err(error) = Loaded::from_command_line(None, &defaults, None) {
+    if let Err(error) = load(&defaults) {
         panic!("{error}");
     }
 }
@@ -111,14 +118,14 @@ fn no_setting_of_apache_kafka_is_unknown() {
     assert!(names.len() > 300, "{} settings", names.len());
     assert!(names.contains(&"num.network.threads"));
     for name in names {
-        let given = Loaded::from_command_line(None, &[format!("{name}=x")], None);
+        let given = load(&[format!("{name}=x")]);
         if let Err(error) = given {
             let message = error.to_string();
             assert!(!message.contains("unknown config"), "{message}");
             assert!(message.starts_with(&format!("{name}=x: ")), "{message}");
         }
     }
-    let unknown = Loaded::from_command_line(None, &["num.network.thread=x".to_owned()], None);
+    let unknown = load(&["num.network.thread=x".to_owned()]);
     assert!(
         unknown.unwrap_err().to_string().contains("unknown config"),
         "the oracle tells known names from unknown ones"

@@ -11,5 +11,3 @@ mod record_codec;
 mod record_timestamps;
 mod record_validation;
 mod recovery;
-mod released_paths;
-mod released_types;

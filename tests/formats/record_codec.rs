@@ -5,7 +5,6 @@ use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp
 use corelog_base::record::decompressor::{DecompressError, Decompressor};
 use corelog_base::record::encode::{BatchBuilder, restamp, seal};
 use corelog_base::record::records::{RecordReader, RecordsError};
-use corelog_base::record::released_names::{first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
     Attributes, Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
@@ -180,21 +179,6 @@ proptest! {
     }
 
     #[test]
-    fn the_first_record_at_a_time_and_the_latest_are_found(
-        records in any_records(),
-        codec in any_codec(),
-        at in 0i64..2_100_000_000_000,
-    ) {
-        let batch = built(&records, codec);
-        let place = |record: &Plain| (Offset(record.offset), TimestampMs(record.timestamp));
-        let at_or_after = records.iter().find(|record| record.timestamp >= at).map(place);
-        prop_assert_eq!(first_at_or_after(&batch, TimestampMs(at), DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), at_or_after);
-        let max = records.iter().map(|record| record.timestamp).max().unwrap();
-        let latest = records.iter().find(|record| record.timestamp == max).map(place);
-        prop_assert_eq!(first_of_max_timestamp(&batch, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), latest);
-    }
-
-    #[test]
     fn garbage_never_panics_a_reader(
         records in any_records(),
         codec in any_codec(),
@@ -233,19 +217,6 @@ fn with_log_append_time_every_record_has_the_time_of_the_batch() {
             .unwrap()
             .iter()
             .all(|record| record.timestamp == 30)
-    );
-    let first = Some((Offset(0), TimestampMs(30)));
-    assert_eq!(
-        first_at_or_after(
-            &batch,
-            TimestampMs(25),
-            DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)
-        ),
-        Ok(first)
-    );
-    assert_eq!(
-        first_of_max_timestamp(&batch, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)),
-        Ok(first)
     );
 }
 

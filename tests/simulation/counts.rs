@@ -47,12 +47,8 @@ pub struct Counts {
     pub events: u64,
     /// The most I/O calls that a task made without yielding.
     pub io_calls_max: u64,
-    /// In the order of [`all_paths`].
-    reached: [u64; Reached::ALL.len() + Reached::LATER.len()],
-}
-
-fn all_paths() -> impl Iterator<Item = Reached> {
-    Reached::ALL.into_iter().chain(Reached::LATER)
+    /// In the order of [`Reached::ALL`].
+    reached: [u64; Reached::ALL.len()],
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -101,7 +97,7 @@ impl TieringCounts {
 
 impl Counts {
     pub fn set_reached(&mut self, world: &World) {
-        for path in all_paths() {
+        for path in Reached::ALL.into_iter() {
             self.reached[path as usize] = world.reached_count(path);
         }
     }
@@ -260,7 +256,9 @@ impl fmt::Display for Counts {
             write!(f, "\ntiered storage: {}", tiering.join(", "))?;
         }
         let reached = Vec::from_iter(
-            all_paths().map(|path| format!("{path:?} {}", self.reached[path as usize])),
+            Reached::ALL
+                .into_iter()
+                .map(|path| format!("{path:?} {}", self.reached[path as usize])),
         );
         write!(f, "\nreached: {}", reached.join(", "))
     }

@@ -4,7 +4,6 @@
 
 use std::path::{Path, PathBuf};
 
-use corelog_io::simulation::Touch;
 use corelog_io::simulation::{DiskId, Files, NodeId, OneDisk, World};
 use corelog_shard::log_dirs::REPLACED_FILE;
 use corelog_storage::directory::move_count;

@@ -1,6 +1,5 @@
 //! The rates at which a disk fails, drawn from the seed.
 
-use corelog_io::simulation::Remounts;
 use corelog_io::simulation::{DiskFaults, NodeId, PowerLoss, World};
 use rand::RngExt;
 use rand::rngs::StdRng;

@@ -10,7 +10,6 @@ use corelog_base::protocol::request::Request;
 use corelog_base::record::encode::seal;
 use corelog_base::record::header::LOG_OVERHEAD_BYTES;
 use corelog_base::record::records::RecordReader;
-use corelog_base::record::released_names::{first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
     Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
@@ -22,8 +21,8 @@ use corelog_storage::index::time_index::TimeIndex;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::producers::producer_snapshot;
 use corelog_storage::recovery::recover::RecoveryRules;
-use corelog_storage::released_names::recover;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_storage::shorthands::recover;
 
 use super::request_bytes;
 
@@ -116,8 +115,6 @@ pub fn record_batch(input: &[u8]) {
             assert_eq!(read, Some(valid.record_count()));
         }
     }
-    let _ = first_at_or_after(&batch, TimestampMs(1), DecompressionLimits::WIDEST);
-    let _ = first_of_max_timestamp(&batch, DecompressionLimits::WIDEST);
 }
 
 /// Returns the number of records, or `None` if one of them is unreadable.

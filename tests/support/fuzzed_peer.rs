@@ -9,9 +9,8 @@ use corelog_io::archive;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::DirectoryId;
 use corelog_peer::frame::{FrameKind, Header, PIECE_BYTES, header_of};
-use corelog_peer::transaction_message::{
-    MarkerResult, Request, Requests, Response, Responses, take_message,
-};
+use corelog_peer::shard_call::{Request, Requests, Response, Responses};
+use corelog_peer::transaction_message::{MarkerResult, take_message};
 use corelog_peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
 
 /// The directory id of the node that receives the messages.

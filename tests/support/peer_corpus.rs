@@ -10,8 +10,9 @@ use corelog_metadata::{
     RECORD_LAYOUT_VERSION, encode_records,
 };
 use corelog_peer::frame::{FrameKind, header_of};
+use corelog_peer::shard_call::{Request, Requests, Response};
 use corelog_peer::transaction_message::{
-    MarkerResult, Request, RequestNumber, Requests, Response, Verification, Verify, WriteMarkers,
+    MarkerResult, RequestNumber, Verification, Verify, WriteMarkers,
 };
 use corelog_peer::{
     Entry, Heartbeat, HeartbeatAck, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal,

@@ -155,7 +155,7 @@ pub struct RunArgs {
     #[arg(help_heading = CLUSTER, long)]
     pub partitions: Option<u32>,
     /// Replication factor of the created topics [default: from the driver, or 1]
-    #[arg(help_heading = CLUSTER, long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT")]
+    #[arg(help_heading = CLUSTER, long = "replication-factor", value_name = "COUNT")]
     pub replication: Option<u16>,
     /// Use this topic, create it if needed, and keep it; an existing topic keeps its partitions, replicas and configs. With several topics, a number is appended to the name [default: a temporary
     /// topic]

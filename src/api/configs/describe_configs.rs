@@ -24,9 +24,6 @@ use corelog_metadata::MetadataImage;
 /// The first version whose response has config types and, on request, documentation.
 const TYPES_FROM: i16 = 3;
 
-/// Kafka's `ConfigSource` code for a value that is set for one group.
-const DYNAMIC_GROUP_CONFIG: i8 = 8;
-
 /// Kafka's `ConfigSource` code for a log level.
 const DYNAMIC_BROKER_LOGGER_CONFIG: i8 = 6;
 
@@ -106,9 +103,7 @@ fn entries(
     let wanted = settings
         .iter()
         .filter(|described| is_wanted(resource, &described.name));
-    Ok(wanted
-        .map(|described| entry(described, resource.resource_type, detail))
-        .collect())
+    Ok(wanted.map(|described| entry(described, detail)).collect())
 }
 
 fn describe(
@@ -172,28 +167,20 @@ fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
     }
 }
 
-fn entry(
-    described: &DescribedSetting,
-    resource_type: i8,
-    detail: &Detail,
-) -> DescribeConfigsResourceResult {
+fn entry(described: &DescribedSetting, detail: &Detail) -> DescribeConfigsResourceResult {
     let setting = described.setting;
-    let source_code = |source| match (resource_type, source) {
-        (GROUP, Source::Topic) => DYNAMIC_GROUP_CONFIG,
-        _ => Source::wire_code(source),
-    };
     let mut entry = DescribeConfigsResourceResult::default()
         .with_name(text(&described.name))
         .with_value(described.value.as_deref().map(text))
         .with_read_only(described.is_read_only())
         .with_is_sensitive(described.is_sensitive())
-        .with_config_source(source_code(described.source));
+        .with_config_source(described.source.wire_code());
     if detail.synonyms {
         let synonyms = described.candidates.iter().map(|candidate| {
             DescribeConfigsSynonym::default()
                 .with_name(text(&candidate.name))
                 .with_value((!described.is_sensitive()).then(|| text(&candidate.value)))
-                .with_source(source_code(candidate.source))
+                .with_source(candidate.source.wire_code())
         });
         entry = entry.with_synonyms(synonyms.collect());
     }

@@ -61,10 +61,9 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
     let timeout =
         (request.timeout_ms > 0).then(|| Duration::from_millis(request.timeout_ms as u64));
     let answers = questions.ask(|owner, items| {
-        context.shard.call(owner, |reply| match timeout {
-            Some(timeout) => Command::ListOffsetsWithin(items, timeout, reply),
-            None => Command::ListOffsets(items, reply),
-        })
+        context
+            .shard
+            .call(owner, |reply| Command::ListOffsets(items, timeout, reply))
     });
     Box::pin(async move {
         let mut answers = answers.collect().await;

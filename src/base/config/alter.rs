@@ -53,7 +53,6 @@ pub struct Alteration {
 }
 
 /// The type of resource whose configs are altered.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResourceKind {
     Topic,
@@ -62,7 +61,6 @@ pub enum ResourceKind {
 }
 
 /// Returns the overrides with all alterations applied, or the first error. The alterations apply together or not at all.
-#[doc(hidden)]
 pub fn alter_resource(
     kind: ResourceKind,
     current: &Overrides,

@@ -67,7 +67,6 @@ pub struct BrokerConfig {
     pub connections_per_ip_max: u32,
     /// `max.connections.per.ip.overrides`: host names or addresses, each with its own limit.
     pub connections_per_ip_overrides: Vec<(String, u32)>,
-    #[doc(hidden)]
     pub consumer_groups: ConsumerGroupConfig,
     pub cores: Cores,
     pub cores_pinned: bool,
@@ -103,7 +102,6 @@ pub struct BrokerConfig {
     pub peer_tls: Option<PeerTlsConfig>,
     pub producer_id_expiration_ms: u64,
     pub rack: Option<String>,
-    #[doc(hidden)]
     pub remote_log: RemoteLogConfig,
     pub request_max_bytes: usize,
     pub request_partition_count_max: usize,
@@ -117,7 +115,6 @@ pub struct BrokerConfig {
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
-    #[doc(hidden)]
     pub share_groups: ShareGroupConfig,
     pub tls_handshake_timeout_ms: u64,
     /// The configs of a topic without overrides.
@@ -128,7 +125,6 @@ pub struct BrokerConfig {
 
 impl BrokerConfig {
     /// `log.flush.ahead.bytes` if it was set explicitly. With `None`, each shard chooses after how many written bytes it starts a background sync.
-    #[doc(hidden)]
     pub fn explicit_flush_ahead_bytes(&self) -> Option<u64> {
         const NAME: &str = "log.flush.ahead.bytes";
         // Rust code may also have assigned the public field `flush_ahead_bytes` directly, which counts as setting it explicitly.
@@ -140,14 +136,12 @@ impl BrokerConfig {
 
     /// `log.ack.buffer.bytes`: the size of each shard's ack buffer (the mapped file from which small batches are acknowledged). `None`: the
     /// size depends on the machine.
-    #[doc(hidden)]
     pub fn ack_buffer_bytes(&self) -> Option<u64> {
         let values = Values::new(&self.layers);
         values.optional_number("log.ack.buffer.bytes").ok()?
     }
 
     /// `transaction.flush.enable`
-    #[doc(hidden)]
     pub fn syncs_transactions(&self) -> bool {
         let name = super::transaction_settings::FLUSH_ENABLE;
         let is_enabled = Values::new(&self.layers).parsed(name, parse_boolean);

@@ -66,7 +66,6 @@ pub(super) fn check_some_client_is_admitted(
 
 impl BrokerConfig {
     /// Fails if `max.connections.per.ip` would lock out every client, given these dynamic configs on top of this broker's static configs.
-    #[doc(hidden)]
     pub fn check_admits_some_client(
         &self,
         cluster: &Overrides,

@@ -65,7 +65,7 @@ impl BrokerConfig {
         let describe = |setting: &'static Setting| {
             let own = overrides
                 .get(setting.name)
-                .map(|value| Candidate::of_resource(setting, value));
+                .map(|value| Candidate::of_resource(setting, value, Source::Topic));
             let candidates: Vec<Candidate> = own
                 .into_iter()
                 .chain(self.layers().topic_candidates(setting))
@@ -92,14 +92,12 @@ impl BrokerConfig {
         TOPIC_SETTINGS.iter().map(describe).collect()
     }
 
-    /// Describes every config of a consumer group with these overrides. The group's own values are marked [`Source::Topic`], because `Source`
-    /// is part of the released Rust API and cannot gain a variant for groups.
-    #[doc(hidden)]
+    /// Describes every config of a consumer group with these overrides.
     pub fn describe_group(&self, overrides: Option<&Overrides>) -> Vec<DescribedSetting> {
         let describe = |setting: &'static Setting| {
             let own = overrides
                 .and_then(|overrides| overrides.get(setting.name))
-                .map(|value| Candidate::of_resource(setting, value));
+                .map(|value| Candidate::of_resource(setting, value, Source::Group));
             let inherited = self.layers().topic_candidates(setting);
             let candidates: Vec<Candidate> = (own.into_iter().chain(inherited))
                 .chain(Candidate::of_own_default(setting))

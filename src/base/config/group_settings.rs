@@ -91,7 +91,6 @@ pub(super) const CONSUMER_GROUP_SETTINGS: &[Setting] = &[
 ];
 
 /// The configs of resource type GROUP, in the order of their names.
-#[doc(hidden)]
 pub const GROUP_SETTINGS: &[Setting] = &[
     Setting::int(ASSIGNMENT_INTERVAL.of_group, "1000")
         .at_least(0)
@@ -133,7 +132,6 @@ pub(super) fn group_setting(name: &str) -> Option<&'static Setting> {
 }
 
 /// A server-side assignor.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Assignor {
     Uniform,
@@ -181,7 +179,6 @@ fn check_protocols(raw: &str) -> Result<(), String> {
 
 /// `group.consumer.migration.policy`: in which directions a group with members may switch between the classic and the consumer (KIP-848)
 /// protocol. An empty group may always switch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
     Bidirectional,
@@ -211,7 +208,6 @@ impl MigrationPolicy {
 }
 
 /// The effective intervals and session timeout of one consumer group.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTiming {
     pub assignment_interval: Duration,
@@ -226,7 +222,6 @@ impl GroupTiming {
 }
 
 /// The broker's `group.consumer.*` configs.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerGroupConfig {
     /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.

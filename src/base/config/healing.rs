@@ -73,7 +73,6 @@ pub fn check_not_cordoned(overrides: &Overrides) -> Result<(), ConfigError> {
 mod tests {
     use super::*;
     use crate::config::BrokerConfig;
-    use crate::config::check_cordoned_dirs;
 
     fn cordoning(dirs: &str) -> Overrides {
         [(CORDONED_LOG_DIRS, dirs)].into_iter().collect()
@@ -81,11 +80,11 @@ mod tests {
 
     #[test]
     fn a_cordon_names_all_directories_or_the_brokers_own() {
-        let own = Some(Path::new("/data/a"));
-        assert!(check_cordoned_dirs(&cordoning("*"), None).is_ok());
-        assert!(check_cordoned_dirs(&cordoning("/data/a/"), own).is_ok());
-        assert!(check_cordoned_dirs(&cordoning("/data/b"), own).is_err());
-        assert!(check_cordoned_dirs(&cordoning("/data/a"), None).is_err());
+        let own = &["/data/a".into()];
+        assert!(check_cordoned_among(&cordoning("*"), &[]).is_ok());
+        assert!(check_cordoned_among(&cordoning("/data/a/"), own).is_ok());
+        assert!(check_cordoned_among(&cordoning("/data/b"), own).is_err());
+        assert!(check_cordoned_among(&cordoning("/data/a"), &[]).is_err());
     }
 
     #[test]

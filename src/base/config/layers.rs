@@ -12,6 +12,7 @@ use super::setting::{Setting, Synonym};
 pub enum Source {
     /// Set for this topic, or for this group.
     Topic,
+    Group,
     /// A dynamic config of this broker.
     DynamicBroker,
     /// A dynamic cluster-wide default.
@@ -29,6 +30,7 @@ impl Source {
             Self::DynamicDefault => 3,
             Self::Static => 4,
             Self::Default => 5,
+            Self::Group => 8,
         }
     }
 }
@@ -45,11 +47,11 @@ pub struct Candidate {
 
 impl Candidate {
     /// The value that a topic or a group has set for itself.
-    pub(super) fn of_resource(setting: &'static Setting, value: &str) -> Self {
+    pub(super) fn of_resource(setting: &'static Setting, value: &str, source: Source) -> Self {
         Self {
             name: setting.name.into(),
             value: setting.canonical(value),
-            source: Source::Topic,
+            source,
             factor: 1,
         }
     }
@@ -57,10 +59,7 @@ impl Candidate {
     /// The default of a config that inherits from no broker config.
     pub(super) fn of_own_default(setting: &'static Setting) -> Option<Self> {
         let default = setting.default.filter(|_| setting.synonyms.is_empty())?;
-        Some(Self {
-            source: Source::Default,
-            ..Self::of_resource(setting, default)
-        })
+        Some(Self::of_resource(setting, default, Source::Default))
     }
 
     /// The value in the unit of the requested config: `log.retention.hours=2` is `retention.ms=7200000`.

@@ -552,7 +552,6 @@ fn known_names() -> impl Iterator<Item = &'static str> {
 
 impl LoadError {
     /// One message for each problem.
-    #[doc(hidden)]
     pub fn messages(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(Problem::to_string)
     }

@@ -15,7 +15,6 @@ pub const LOG_DIRS_MAX: usize = 128;
 
 impl BrokerConfig {
     /// The directories that hold replicas. `log_dir` holds the metadata log, and is one of them unless `metadata.log.dir` is separate.
-    #[doc(hidden)]
     pub fn log_dirs(&self) -> Vec<PathBuf> {
         let values = Values::new(self.layers());
         let listed = listed(&values);
@@ -27,33 +26,28 @@ impl BrokerConfig {
     }
 
     /// `metadata.log.dir`, if it is set. If that path lies inside one of the log directories, returns that log directory instead.
-    #[doc(hidden)]
     pub fn metadata_log_dir(&self) -> Option<PathBuf> {
         configured_home(&Values::new(self.layers()))
     }
 
     /// Whether the node uses more than one directory, counting its log directories and the directory of the metadata log.
-    #[doc(hidden)]
     pub fn has_several_directories(&self) -> bool {
         self.log_dirs() != std::slice::from_ref(&self.log_dir)
     }
 
     /// Whether `cordoned.log.dirs` keeps new replicas out of this log directory.
-    #[doc(hidden)]
     pub fn is_log_dir_cordoned(&self, log_dir: &Path) -> bool {
         let cordoned = Values::new(self.layers()).text(CORDONED_LOG_DIRS);
         is_listed(&cordoned.unwrap_or_default(), log_dir)
     }
 
     /// Like `is_log_dir_cordoned`, but considers only the static value of `cordoned.log.dirs` and ignores a dynamic one.
-    #[doc(hidden)]
     pub fn is_log_dir_cordoned_in_file(&self, log_dir: &Path) -> bool {
         let cordoned = self.layers().file.get(CORDONED_LOG_DIRS);
         is_listed(cordoned.unwrap_or_default(), log_dir)
     }
 
     /// `replica.alter.log.dirs.io.max.bytes.per.second`
-    #[doc(hidden)]
     pub fn move_bytes_per_second(&self) -> f64 {
         let name = "replica.alter.log.dirs.io.max.bytes.per.second";
         let rate = Values::new(self.layers()).parsed(name, parse_double);

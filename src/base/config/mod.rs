@@ -22,7 +22,6 @@ mod disk_rates;
 mod environment;
 mod error;
 mod group_settings;
-#[doc(hidden)]
 pub mod healing;
 mod http_security;
 mod io_backend;
@@ -42,7 +41,6 @@ mod properties;
 mod providers;
 mod quota_settings;
 mod registry_settings;
-mod released_names;
 mod remote_log_settings;
 mod remote_store;
 mod replication;
@@ -61,7 +59,6 @@ mod values;
 pub use acl_settings::AuthorizerConfig;
 pub use admin_settings::ADMIN_TLS_NAME;
 pub use alter::{AlterOperation, Alteration, check_topic_overrides};
-#[doc(hidden)]
 pub use alter::{ResourceKind, alter_resource};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_table::BROKER_SETTINGS;
@@ -72,32 +69,25 @@ pub use describe::DescribedSetting;
 pub use disk_rates::{DiskRates, is_deletion_rate_set};
 pub use environment::{ConfigVariable, config_variables};
 pub use error::ConfigError;
-#[doc(hidden)]
 pub use group_settings::{
     Assignor, ConsumerGroupConfig, GROUP_SETTINGS, GroupTiming, MigrationPolicy,
 };
 pub use healing::{CORDONED_LOG_DIRS, HealingConfig, check_not_cordoned, is_cordoned};
 pub use http_security::AdminSecurityConfig;
 pub use io_backend::{IO_BACKEND, IoBackend};
-#[doc(hidden)]
 pub use java_pattern::{JavaPattern, Replacement, UnsupportedText};
 pub use layers::{Candidate, Source};
 pub use listener::{HostName, HostPort, Listener};
 pub use listener_override::listener_override;
 pub use load::{LoadError, Loaded, Sources};
-#[doc(hidden)]
 pub use no_effect_settings::{KAFKA_METADATA_LEVEL, no_effect_setting};
 pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};
 pub use providers::ConfigProviders;
 pub use quota_settings::mutation_burst_time;
-#[doc(hidden)]
 pub use registry_settings::{REGISTRY_TLS_NAME, REGISTRY_TOPIC, RegistryConfig};
-pub use released_names::{AlterScope, alter, check_cordoned_dirs};
-#[doc(hidden)]
 pub use remote_log_settings::{RemoteLogConfig, RemoteRates};
-#[doc(hidden)]
 pub use remote_store::{CloudService, StoreAddress};
 pub use replication::ReplicationConfig;
 pub use sasl_settings::{
@@ -107,6 +97,5 @@ pub use setting::{Importance, Scope, Setting, Unit, Update, ValueType};
 pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;
-#[doc(hidden)]
 pub use topic_tiering::TopicTiering;
 pub use transaction_settings::{TransactionConfig, transaction_defer_bytes_per_s};

@@ -32,14 +32,11 @@ pub(super) const REGISTRY_SETTINGS: &[Setting] = &[
 ];
 
 /// The name of the schema registry's listener in the logs and metrics of TLS.
-#[doc(hidden)]
 pub const REGISTRY_TLS_NAME: &str = "schema registry HTTP";
 
 /// The topic that holds the schema registry's state.
-#[doc(hidden)]
 pub const REGISTRY_TOPIC: &str = "_schemas";
 
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct RegistryConfig {
     pub listener: HostPort,
@@ -57,14 +54,12 @@ fn check_address(raw: &str) -> Result<(), String> {
 
 impl BrokerConfig {
     /// Whether `topic` is `_schemas` and this node runs a schema registry, which keeps that topic's contents in memory.
-    #[doc(hidden)]
     pub fn is_registry_topic(&self, topic: &str) -> bool {
         topic == REGISTRY_TOPIC
             && (Values::new(self.layers()).text(LISTENER)).is_some_and(|text| !text.is_empty())
     }
 
     /// The schema registry's configs, or `None` if the registry is disabled.
-    #[doc(hidden)]
     pub fn schema_registry(&self) -> Result<Option<RegistryConfig>, ConfigError> {
         let values = Values::new(self.layers());
         let text = |name| values.text(name).filter(|text| !text.is_empty());

@@ -85,14 +85,12 @@ pub(super) const REMOTE_LOG_SETTINGS: &[Setting] = &[
 ];
 
 /// Rate limits on uploads to and reads from the remote store, in bytes per second for all shards together.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RemoteRates {
     pub upload: f64,
     pub fetch: f64,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RemoteLogConfig {
     /// `remote.log.storage.system.enable`

@@ -40,7 +40,6 @@ pub(super) const REMOTE_STORE_SETTINGS: &[Setting] = &[
     ),
 ];
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloudService {
     S3,
@@ -49,7 +48,6 @@ pub enum CloudService {
 }
 
 /// Where an object store is. It contains no credentials, so it may be logged.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreAddress {
     Directory(PathBuf),
@@ -109,12 +107,10 @@ impl fmt::Display for StoreAddress {
 
 impl BrokerConfig {
     /// The address of the remote store, or `None` unless `remote.log.storage.system.enable` is set. This parses the configs on each call.
-    #[doc(hidden)]
     pub fn remote_store(&self) -> Option<StoreAddress> {
         read(&Values::new(self.layers())).ok().flatten()
     }
 
-    #[doc(hidden)]
     pub fn is_store_read_only(&self) -> bool {
         matches!(
             Values::new(self.layers()).parsed(READ_ONLY, parse_boolean),
@@ -122,7 +118,6 @@ impl BrokerConfig {
         )
     }
 
-    #[doc(hidden)]
     pub fn store_takeover_token(&self) -> Option<String> {
         Values::new(self.layers()).text(TAKEOVER)
     }

@@ -72,7 +72,6 @@ pub struct TopicConfig {
     pub segment_index_bytes: u64,
     pub segment_jitter_ms: u64,
     pub segment_ms: u64,
-    #[doc(hidden)]
     pub tiering: TopicTiering,
     pub unclean_leader_election: bool,
     pub write_caching: bool,

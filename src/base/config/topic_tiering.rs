@@ -11,7 +11,6 @@ const ENABLE: &str = "remote.storage.enable";
 /// The value of `local.retention.bytes` or `local.retention.ms` that means "the same as `retention.bytes` or `retention.ms`".
 const AS_RETENTION: i64 = -2;
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicTiering {
     /// `remote.storage.enable`. Without it the other fields have no effect.
@@ -48,7 +47,6 @@ impl TopicTiering {
 }
 
 /// The effective tiered storage limits of a topic. Where a method returns an `Option`, `None` means no limit.
-#[doc(hidden)]
 impl TopicConfig {
     pub fn local_retention_bytes(&self) -> Option<u64> {
         local_limit(self.tiering.local_retention_bytes, self.retention_bytes)
@@ -126,7 +124,6 @@ fn local_limit(local: i64, total: Option<u64>) -> Option<u64> {
 
 impl BrokerConfig {
     /// Checks the change of a topic's overrides from `before` to `after` by Kafka's rules for tiered storage.
-    #[doc(hidden)]
     pub fn check_topic_tiering(
         &self,
         before: &Overrides,

@@ -58,7 +58,6 @@ impl DirectoryMetrics {
     }
 
     /// The status of each log directory, in the order of `log.dirs`. Empty until the shards run.
-    #[doc(hidden)]
     pub fn each(&self) -> Vec<LogDirStatus> {
         let each = self.each.lock().unwrap_or_else(PoisonError::into_inner);
         each.clone()

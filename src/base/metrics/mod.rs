@@ -13,7 +13,6 @@ mod directory;
 mod histogram;
 mod log_lines;
 mod registry;
-mod released_names;
 mod sample;
 mod shard;
 mod single_writer;
@@ -25,7 +24,6 @@ pub use directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
 pub use registry::{BudgetPart, MetricsRegistry};
-#[doc(hidden)]
 pub use sample::TieredSample;
 pub use sample::{GroupSample, LeaderSample, ReplicaSample, SampleReply, ShardSample, Traffic};
 pub use shard::{ShardMetricValues, ShardMetrics};

@@ -16,7 +16,6 @@ pub struct ShardSample {
     /// The open replicas.
     pub replicas: Vec<ReplicaSample>,
     /// The tiered partitions that the shard leads.
-    #[doc(hidden)]
     pub tiered: Vec<TieredSample>,
     /// The groups that the shard coordinates.
     pub groups: Vec<GroupSample>,
@@ -47,7 +46,6 @@ pub struct LeaderSample {
     pub is_under_min_isr: bool,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TieredSample {
     pub topic: TopicId,

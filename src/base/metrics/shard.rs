@@ -178,7 +178,6 @@ impl ShardMetrics {
         self.directory.record(space);
     }
 
-    #[doc(hidden)]
     pub fn record_log_dirs(&self, statuses: Vec<LogDirStatus>) {
         self.directory.record_each(statuses);
     }
@@ -204,7 +203,6 @@ impl ShardMetrics {
     }
 
     /// Read access to the metric values that this shard has recorded, for tests.
-    #[doc(hidden)]
     pub fn values(&self) -> &ShardMetricValues {
         &self.values
     }

@@ -8,7 +8,6 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 pub const PAGE_BYTES: usize = 4096;
 
 /// The disk sector size. A crash can leave a write partly done, but only in whole sectors.
-#[doc(hidden)]
 pub const SECTOR_BYTES: u64 = 512;
 
 /// The size of the largest chunk. A chunk is an aligned buffer in which the newest batches of a log are collected, and from which they are

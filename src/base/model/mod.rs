@@ -17,7 +17,6 @@ mod offset;
 pub mod placement;
 mod principal;
 mod producer;
-mod released_names;
 mod scram;
 mod secret;
 mod security_protocol;

@@ -14,18 +14,15 @@ pub const NODE_FAULTS: i32 = 10_002;
 
 /// An empty field of a DescribeLogDirs request. In the response, each directory then has a field with this tag. Its value is the number of
 /// free bytes that the file system reserves, as a big-endian 64-bit integer. Kafka's total includes them, and `df`'s percentage does not.
-#[doc(hidden)]
 pub const RESERVED_BYTES: i32 = 10_010;
 
 /// An empty field of a DescribeLogDirs request. In the response, each replica of a topic with remote storage then has a field with this tag.
 /// Its value is four big-endian 64-bit integers: the bytes in the remote store, the bytes of sealed segments that are not there yet, the
 /// replica's local start offset, and the seconds for which its uploads have been stalled.
-#[doc(hidden)]
 pub const REMOTE_BYTES: i32 = 10_011;
 
 /// An empty field of a DescribeLogDirs request. In the response, each online directory then has a field with this tag. Its value is a
 /// big-endian 64-bit integer that is equal for the directories of this broker that share a file system, and therefore their space.
-#[doc(hidden)]
 pub const FILE_SYSTEM: i32 = 10_012;
 
 /// An empty field of a DescribeLogDirs request. In the response, the directory that holds the metadata log then has an empty field with this tag.
@@ -37,7 +34,6 @@ pub const DELETING_BYTES: i32 = 10_014;
 
 /// An empty field of a DescribeLogDirs request. If the cluster needs a remote store, the response then has a field with this tag. Its value
 /// is empty, or says why this broker cannot use the store.
-#[doc(hidden)]
 pub const STORE_FAULT: i32 = 10_015;
 
 /// An empty field of a DescribeLogDirs request. The response then has a field with this tag, which
@@ -53,7 +49,6 @@ pub const UNAVAILABLE_REPLICAS: i32 = 10_017;
 pub const REPLICA_SHARDS: i32 = 10_018;
 
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
-#[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;
 
 /// A field of the response to a request with `DAMAGED_RECORDS`, if the broker does not trust its
@@ -70,7 +65,6 @@ pub const AUTHORIZER_MISMATCH: i32 = 10_023;
 
 /// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
 /// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Releases from before cluster level (metadata version) 5 ignore the field.
-#[doc(hidden)]
 pub const EXPECTED_LOG_END: i32 = 10_030;
 
 /// A field of each topic in a Produce request of `corelog mirror`: the topic's `corelog.mirror`
@@ -80,7 +74,6 @@ pub const MIRROR_COPY: i32 = 10_031;
 
 /// A field of a topic in a CreateTopics request, for `corelog topic restore`. Its value names the new topic's id and the partitions' manifests
 /// (lists of tiered segments) that are already in the remote store under that id.
-#[doc(hidden)]
 pub const RESTORED_MANIFESTS: i32 = 10_040;
 
 /// A field of a partition in a DescribeShareGroupOffsets response. Its value is two big-endian 64-bit integers: the number of redeliveries,

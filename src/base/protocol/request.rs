@@ -50,7 +50,6 @@ impl Request {
     }
 
     /// Like `decode`, and returns how many elements the body's arrays have.
-    #[doc(hidden)]
     pub fn decode_counting(frame: &Bytes) -> Result<(Self, usize), RequestError> {
         let cut_short = RequestError::CutShort {
             frame_bytes: frame.len(),

@@ -110,7 +110,6 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
 
 /// The version with which the `kafka-protocol` crate decodes and encodes a message of `version`. A version that the crate lacks can still be
 /// supported if it has the wire layout of an earlier version.
-#[doc(hidden)]
 #[inline]
 pub fn codec_version(key: ApiKey, version: i16) -> i16 {
     match (key, version) {

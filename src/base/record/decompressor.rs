@@ -147,7 +147,6 @@ impl<'a> Decompressor<'a> {
     }
 
     /// The decompressed size so far, consumed or not.
-    #[doc(hidden)]
     pub fn decompressed_bytes(&self) -> usize {
         self.decompressed_bytes
     }

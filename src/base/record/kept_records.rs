@@ -76,7 +76,6 @@ impl KeptRecords {
     }
 
     /// Builds the batch from the pushed records. Without records the batch is only a header, which preserves its offsets and sequences.
-    #[doc(hidden)]
     pub fn build(self) -> io::Result<Vec<u8>> {
         let mut building = self.building()?;
         while !building.step(usize::MAX)? {}

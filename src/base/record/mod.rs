@@ -22,7 +22,6 @@ mod metered;
 pub mod recompress;
 mod record_checks;
 pub mod records;
-pub mod released_names;
 mod snappy;
 pub mod validate;
 pub mod varint;

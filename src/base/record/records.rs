@@ -232,7 +232,6 @@ impl<'a> RecordReader<'a> {
 
     /// Does about `work_bytes` of work to decompress the next record, and returns true once the record is ready. A record can be as large as
     /// its batch, so a caller that must not block its core yields between calls.
-    #[doc(hidden)]
     pub fn decompress_ahead(&mut self, work_bytes: usize) -> Result<bool, RecordsError> {
         if self.next_index >= self.header.record_count {
             return Ok(true);

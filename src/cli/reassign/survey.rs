@@ -67,7 +67,7 @@ impl Survey {
         let in_progress = cluster.list_reassignments()?;
         let mut faults = cluster.node_faults()?;
         // Ignore faults of a single log directory: the broker still serves from its other directories.
-        faults.retain(|fault| fault.log_dir().is_none());
+        faults.retain(|fault| !fault.is_of_log_dir);
         let is_sound = |node| faults.iter().all(|fault| fault.node != node);
         let mut brokers = BTreeMap::new();
         for node in cluster.describe()?.nodes {

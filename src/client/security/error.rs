@@ -70,7 +70,6 @@ fn advice(mechanisms: &[String]) -> Option<String> {
 }
 
 impl SecurityFailure {
-    #[doc(hidden)]
     pub fn at(self, address: &str) -> ClientError {
         ClientError::Connect {
             address: address.to_owned(),

@@ -96,7 +96,6 @@ impl SecurityArguments {
     }
 
     /// Like `load`, for a command that uses the `--command-config` file only to connect. Calls `warn` if the file has properties that go unused.
-    #[doc(hidden)]
     pub fn load_and_warn(&self, warn: impl FnOnce(&str)) -> Result<Security, SecurityConfigError> {
         let properties = self.properties(BTreeMap::new())?;
         let file = self.command_config.as_deref();

@@ -31,7 +31,6 @@ use corelog_io::tls::{client_config, http_agent};
 
 pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;
-#[doc(hidden)]
 pub use flags::read_properties;
 pub use http::{HttpClient, HttpError, HttpUrl, UrlError};
 pub(super) use login::Login;

@@ -218,6 +218,7 @@ fn faults(nodes: &Nodes, contacts: &Contacts, now: Monotonic) -> Vec<NodeFault> 
             node,
             fault: reported.or(nodes.fault(node))?,
             directory: trouble.map_or_else(String::new, |trouble| trouble.directory.clone()),
+            is_of_log_dir: false,
         })
     };
     let of_nodes = nodes.members().filter_map(|member| fault_of(member.node));

@@ -36,7 +36,6 @@ struct Locked {
 impl DiskHealth {
     /// Creates the tracker through which an executor reports its disk operations in one log directory, or with `None` in the directory of the metadata
     /// log. Call this once per executor. Each directory is timed separately, because writes that complete on another disk would hide a hang.
-    #[doc(hidden)]
     pub fn new_activity_in(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
         let (activity, times) = ActivityTimes::with_activity(clock);
         let mut locked = self.lock();
@@ -49,7 +48,6 @@ impl DiskHealth {
     }
 
     /// When a write of log data last completed in `directory`. `None` is the home directory.
-    #[doc(hidden)]
     pub fn written_at_in(&self, directory: &Option<String>) -> Monotonic {
         let locked = self.lock();
         last_write(locked.activities.get(directory).map_or(&[], Vec::as_slice))
@@ -92,7 +90,6 @@ impl DiskHealth {
     }
 
     /// Whether the directory of the metadata log has failed, or all log directories have.
-    #[doc(hidden)]
     pub fn is_offline(&self) -> bool {
         self.0.is_offline.load(SeqCst)
     }

@@ -293,7 +293,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path();
         let cluster = open_as(data, 1).unwrap();
-        corelog_storage::released_names::prepare(data, 1, 1 << 20).unwrap();
+        corelog_storage::shorthands::prepare(data, 1, 1 << 20).unwrap();
         let node_ids = || {
             let text = fs::read_to_string(data.join(META_PROPERTIES)).unwrap();
             let entries = parse_properties(&text).unwrap().into_iter();

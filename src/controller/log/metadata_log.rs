@@ -90,14 +90,12 @@ impl MetadataLog {
     }
 
     /// Whether this node has ever had several log directories.
-    #[doc(hidden)]
     pub fn has_several_directories(&self) -> bool {
         self.has_several_directories
     }
 
     /// Durably marks the metadata log as that of a node with several log directories. Older releases then refuse to open it. They support only
     /// one directory, and would treat the replicas in the others as lost.
-    #[doc(hidden)]
     pub fn mark_several_directories(&mut self) -> Result<(), MetadataLogError> {
         if !self.has_several_directories {
             let unchanged = Save {

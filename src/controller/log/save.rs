@@ -35,7 +35,6 @@ pub struct NodeState {
 /// Whether the broker was last running, recovering its logs or cleanly stopped. The next start uses this to decide whether data may have been
 /// lost. So the stored value is overwritten only after the broker has reported to the controller how its previous run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-#[rkyv(archived = ArchivedLife, resolver = LifeResolver)] // As released in 0.2.0.
 pub enum LifecycleState {
     Unused,
     Running {

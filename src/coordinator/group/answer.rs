@@ -27,11 +27,8 @@ pub enum GroupAnswer {
     List(Vec<ListedGroup>),
     /// Up to version 5, DescribeGroups reports `GroupNotFound` as a `Dead` group without an error.
     Describe(Result<DescribedGroup, GroupError>),
-    #[doc(hidden)]
     ConsumerHeartbeat(Result<ConsumerHeartbeat, GroupError>),
-    #[doc(hidden)]
     ConsumerDescribe(Result<DescribedConsumerGroup, GroupError>),
-    #[doc(hidden)]
     Share(Result<ShareAnswer, GroupError>),
 }
 

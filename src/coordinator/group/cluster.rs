@@ -9,11 +9,9 @@ use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::{TopicId, TopicName};
 
 /// The current cluster metadata and configs. Groups of the classic protocol never use this trait.
-#[doc(hidden)]
 pub trait Cluster: Debug {
     fn rules(&self, group: &GroupId) -> ConsumerRules;
 
-    #[doc(hidden)]
     fn share_rules(&self, _group: &GroupId) -> ShareRules {
         ShareRules::default()
     }
@@ -25,7 +23,6 @@ pub trait Cluster: Debug {
 }
 
 /// An immutable snapshot of the topics.
-#[doc(hidden)]
 pub trait Topics: Debug + Send + Sync {
     /// Two snapshots with the same version are equal.
     fn version(&self) -> u64;
@@ -43,7 +40,6 @@ pub trait Topics: Debug + Send + Sync {
 }
 
 /// A set of racks, with one bit for each rack. 64 bits suffice because a cluster has at most 64 brokers.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RackSet(pub u64);
 

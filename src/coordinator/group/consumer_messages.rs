@@ -10,16 +10,13 @@ use corelog_base::config::Assignor;
 use corelog_base::model::{Principal, TopicName, TopicPartition};
 
 /// Sorted and without duplicates, so the partitions of a topic are adjacent.
-#[doc(hidden)]
 pub type Partitions = Arc<[TopicPartition]>;
 
 /// Sorted and without duplicates.
-#[doc(hidden)]
 pub type TopicNames = Arc<[TopicName]>;
 
 /// ConsumerGroupHeartbeat. The response is sent once all changes to the group so far are replicated. A field that is `None` is unchanged since
 /// the last heartbeat. The caller has already checked that the request has the fields that its member epoch requires.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ConsumerHeartbeatRequest {
     pub group: GroupId,
@@ -41,14 +38,12 @@ pub struct ConsumerHeartbeatRequest {
 }
 
 /// The client's identity for ACL checks. Its subscription regex matches only the topics that it is authorized to describe.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Caller {
     pub principal: Principal,
     pub address: IpAddr,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerHeartbeat {
     pub member: MemberId,
@@ -59,7 +54,6 @@ pub struct ConsumerHeartbeat {
     pub assignment: Option<Partitions>,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConsumerGroup {
     pub group: GroupId,
@@ -71,7 +65,6 @@ pub struct DescribedConsumerGroup {
 }
 
 /// One member of a described consumer group. Its partitions may belong to topics that have been deleted.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConsumer {
     pub member: MemberId,

@@ -5,7 +5,7 @@ mod jobs;
 mod losses;
 mod markers;
 
-pub use losses::{LossReports, RewindsOffsets};
+pub use losses::LossReports;
 
 use std::rc::Rc;
 
@@ -105,7 +105,6 @@ impl<T> Coordinator<T> {
     }
 
     /// Creates a coordinator that also supports groups of the consumer protocol (KIP-848), which need the cluster metadata.
-    #[doc(hidden)]
     pub fn in_cluster(rules: GroupRules, cluster: Rc<dyn Cluster>) -> Self {
         Self {
             cluster: Some(cluster),
@@ -474,7 +473,6 @@ impl<T> Coordinator<T> {
     }
 
     /// Reports that the high watermark has passed the records of `write`.
-    #[doc(hidden)]
     pub fn on_committed(
         &mut self,
         write: GroupWriteId,

@@ -94,7 +94,6 @@ impl fmt::Display for Generation {
 }
 
 /// An epoch of the consumer protocol (KIP-848): a group epoch, an assignment epoch or a member epoch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberEpoch(pub i32);
 

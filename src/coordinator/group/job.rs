@@ -2,7 +2,6 @@
 
 use super::consumer::{AssignJob, MatchJob};
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub enum Job {
     /// Computes a target assignment. The result goes to `Coordinator::on_assigned`.

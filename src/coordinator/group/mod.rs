@@ -31,7 +31,6 @@ mod open_transactions;
 mod pending_writes;
 mod protocol;
 mod record;
-mod released_names;
 mod request;
 mod rules;
 mod share;
@@ -48,16 +47,13 @@ pub use answer::{
     Committed, DescribedGroup, DescribedMember, FetchedOffset, GroupAnswer, GroupError,
     JoinRefused, Joined, JoinedMember, ListedGroup, Synced,
 };
-#[doc(hidden)]
 pub use check::GROUP_NAME_BYTES_MAX;
-#[doc(hidden)]
 pub use consumer_messages::{
     Caller, ConsumerHeartbeat, ConsumerHeartbeatRequest, DescribedConsumer, DescribedConsumerGroup,
     Partitions, TopicNames,
 };
-pub use coordinator::{Coordinator, LossReports, Replayed, RewindsOffsets};
+pub use coordinator::{Coordinator, LossReports, Replayed};
 pub use group_offsets::TopicIds;
-#[doc(hidden)]
 pub use id::MemberEpoch;
 pub use id::{Generation, GroupId, InstanceId, MemberId};
 pub use record::{BadRecord, RecordPart};
@@ -71,7 +67,6 @@ pub use share::SHARE;
 pub use share_messages::{ShareAnswer, ShareHeartbeatRequest, ShareOffset, ShareRequest};
 pub use state::GroupState;
 pub use write::{Effects, GroupRecord, GroupWrite, GroupWriteId, WriteRefused};
-#[doc(hidden)]
 pub use {
     cluster::{Cluster, RackSet, Topics},
     consumer::{AssignJob, Assigned, MatchJob},

@@ -25,11 +25,8 @@ pub enum GroupRequest {
     DeleteGroup(GroupId),
     List(ListRequest),
     Describe(GroupId),
-    #[doc(hidden)]
     ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
-    #[doc(hidden)]
     ConsumerDescribe(GroupId),
-    #[doc(hidden)]
     Share(GroupId, Box<ShareRequest>),
 }
 
@@ -185,7 +182,6 @@ pub struct FetchOffsetsRequest {
     pub group: GroupId,
     pub partitions: FetchPartitions,
     /// The member to validate (KIP-848). Set if the request has a member id, or a member epoch that is not negative. Classic groups ignore it.
-    #[doc(hidden)]
     pub member: Option<(MemberId, MemberEpoch)>,
 }
 

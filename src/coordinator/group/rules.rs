@@ -38,7 +38,6 @@ impl Default for GroupRules {
 }
 
 /// The `group.consumer.*` configs, as they apply to one group.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerRules {
     pub timing: GroupTiming,

@@ -11,7 +11,6 @@ const REGEX_BYTES_MAX: usize = 4_096;
 const COMPILED_REGEX_BYTES_MAX: usize = 512 * 1024;
 
 /// A compiled subscription regex. Compiling and matching can take milliseconds, so do neither on a shard's thread.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct TopicRegex(Regex);
 

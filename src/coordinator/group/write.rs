@@ -55,7 +55,6 @@ pub struct Effects<T> {
     pub writes: Vec<GroupWrite>,
     /// The number of rebalances, for the metrics: new non-empty generations of classic groups, plus new target assignments of consumer groups.
     pub generation_count: u64,
-    #[doc(hidden)]
     pub jobs: Vec<Job>,
 }
 

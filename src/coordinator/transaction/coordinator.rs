@@ -9,7 +9,7 @@ mod eviction;
 mod invariants;
 mod restarts;
 
-pub use restarts::{OngoingTransaction, TracksRestarts};
+pub use restarts::OngoingTransaction;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

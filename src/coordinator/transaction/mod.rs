@@ -22,7 +22,7 @@ pub use answer::{
     DescribedTransaction, Limit, ListedTransaction, TransactionAnswer, TransactionError,
     TransactionReply,
 };
-pub use coordinator::{Coordinator, Memory, OngoingTransaction, Time, TracksRestarts};
+pub use coordinator::{Coordinator, Memory, OngoingTransaction, Time};
 pub use effects::{Effects, PreparedTransaction, TransactionWrite, TransactionWriteId};
 pub use request::{InitRequest, Producer, TransactionRequest};
 pub use state::TransactionState;

@@ -54,7 +54,6 @@ impl DiskActivity {
 
     /// Runs and tracks `store`, which writes to a memory-mapped file and may block the executor on a page fault. Its completion does not
     /// prove that the disk works.
-    #[doc(hidden)]
     pub fn store<T>(&self, store: impl FnOnce() -> T) -> T {
         let since = &self.times.store_waits_since;
         since.store(self.clock.monotonic().as_ns(), Relaxed);

@@ -17,7 +17,6 @@ pub const SYNC_DIRECTORY: &str = "sync directory";
 
 /// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does, so if this
 /// operation runs out of space, other logs may still open.
-#[doc(hidden)]
 pub const SALVAGE: &str = "salvage";
 
 /// The `operation` name for a syncfs.
@@ -42,13 +41,11 @@ impl FileError {
     }
 
     /// Whether the disk can no longer be trusted: a read or write failed, or a failed fsync left the data in an unknown state.
-    #[doc(hidden)]
     pub fn is_disk_failure(&self) -> bool {
         self.shortage().is_none() && (self.is_device_error() || self.operation.starts_with("sync"))
     }
 
     /// Whether the device failed (EIO), or the file system has become read-only (EROFS).
-    #[doc(hidden)]
     pub fn is_device_error(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EIO | libc::EROFS))
     }

@@ -62,7 +62,6 @@ impl Metadata {
 
     /// A value that identifies this file, from its inode number and creation time. It stays the same across a rename, a reboot or a block-level
     /// disk snapshot, but differs in a copy of the file.
-    #[doc(hidden)]
     pub fn creation_stamp(&self) -> u64 {
         match &self.0 {
             Source::Real(metadata) => {

@@ -357,7 +357,6 @@ pub struct Closer {
 
 impl Closer {
     /// The bytes in the kernel's send queue, if known.
-    #[doc(hidden)]
     pub fn queued_bytes(&self) -> Option<usize> {
         let stream = self.stream.upgrade()?;
         let descriptor = match &stream.socket {
@@ -372,7 +371,6 @@ impl Closer {
     }
 
     /// Whether a read has completed on the connection. Always false in the simulation.
-    #[doc(hidden)]
     pub fn has_received(&self) -> bool {
         self.stream
             .upgrade()

@@ -61,7 +61,6 @@ impl<'a> Files<'a> {
     }
 
     /// Durably creates an empty directory. Panics unless the name is free and the disk has room.
-    #[doc(hidden)]
     pub fn create_directory(&mut self, path: &Path) {
         let created = self.0.of_mut(path).create_directory(path, 0);
         created.expect("the directory can be created");
@@ -69,7 +68,6 @@ impl<'a> Files<'a> {
     }
 
     /// Durably creates an empty file. Panics unless the name is free.
-    #[doc(hidden)]
     pub fn create_file(&mut self, path: &Path) {
         let created = self.0.of_mut(path).create_file(path, 0);
         created.expect("the file can be created");

@@ -82,7 +82,6 @@ pub struct OneDisk<'a> {
 
 impl World {
     /// Adds an empty disk that is not mounted.
-    #[doc(hidden)]
     pub fn add_disk(&self, node: NodeId, capacity_bytes: u64) -> DiskId {
         let mut state = self.shared.state.borrow_mut();
         let Disks(disks) = &mut state.node_mut(node).disks;
@@ -92,7 +91,6 @@ impl World {
         DiskId(disks.len() - 1)
     }
 
-    #[doc(hidden)]
     pub fn disk(&self, node: NodeId, id: DiskId) -> OneDisk<'_> {
         OneDisk {
             world: self,
@@ -102,7 +100,6 @@ impl World {
     }
 
     /// The disk that holds `path` now.
-    #[doc(hidden)]
     pub fn disk_at(&self, node: NodeId, path: &Path) -> OneDisk<'_> {
         let id = self.shared.state.borrow().node(node).disks.id_of(path);
         self.disk(node, id)
@@ -201,17 +198,9 @@ impl OneDisk<'_> {
     }
 }
 
-/// Extends the released `World`.
-pub trait Remounts {
+impl World {
     /// Like `lose_power`, but all disks of the node drop out and are mounted again, without a reboot.
-    fn remount_disks(&self, node: NodeId, loss: PowerLoss);
-
-    /// How often the node has lost unsynced writes, through a power loss or a remount.
-    fn loss_count(&self, node: NodeId) -> u32;
-}
-
-impl Remounts for World {
-    fn remount_disks(&self, node: NodeId, loss: PowerLoss) {
+    pub fn remount_disks(&self, node: NodeId, loss: PowerLoss) {
         if self.is_alive(node) {
             self.kill(node);
         }
@@ -219,7 +208,8 @@ impl Remounts for World {
         (0..disk_count).for_each(|id| self.disk(node, DiskId(id)).lose_unsynced(loss));
     }
 
-    fn loss_count(&self, node: NodeId) -> u32 {
+    /// How often the node has lost unsynced writes, through a power loss or a remount.
+    pub fn loss_count(&self, node: NodeId) -> u32 {
         let state = self.shared.state.borrow();
         let node = state.node(node);
         node.boot_count + node.remount_counts.values().sum::<u32>()

@@ -15,14 +15,9 @@ use super::node::{Node, ProcessState};
 use super::world::State;
 use crate::clock::Clock;
 
-/// Extends the released `World`.
-pub trait Touch {
+impl super::World {
     /// Creates an empty, synced file, like an operator's `touch`: its modification time is that of the node's clock.
-    fn touch(&self, node: super::NodeId, path: &Path);
-}
-
-impl Touch for super::World {
-    fn touch(&self, node: super::NodeId, path: &Path) {
+    pub fn touch(&self, node: super::NodeId, path: &Path) {
         let now_ms = self.clock(node).now().0;
         self.with_files(node, |mut files| files.create_file(path));
         let mut state = self.shared.state.borrow_mut();

@@ -27,7 +27,6 @@ mod node;
 mod panics;
 mod process;
 mod queue;
-mod released_names;
 mod schedule;
 mod socket;
 mod task;
@@ -52,16 +51,13 @@ pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_her
 pub(crate) use socket::SimulatedStream;
 pub(crate) use task::{SimulatedTask, spawn};
 
-#[doc(hidden)]
 pub use alone::{TestDisk, break_test_sector, run_alone};
-#[doc(hidden)]
 pub use context::are_disks_untouched;
 pub(crate) use context::{boot_count, mount_number};
 pub use direct_files::{Files, break_sector};
 pub use disk::PowerLoss;
-pub use disks::{DiskId, DiskSnapshot, OneDisk, Remounts};
+pub use disks::{DiskId, DiskSnapshot, OneDisk};
 pub use faults::{DiskFaults, NetworkFaults};
-pub use files::Touch;
 pub use node::NodeId;
 pub use world::{DiskCopy, Outcome, Running, World, packet_count, trace_line};
 pub(crate) use world::{count_reached, truncation_interval};

@@ -60,7 +60,7 @@ pub(super) struct State {
     /// The run fails if `io_calls` exceeds this limit.
     io_calls_limit: u64,
     truncation_interval: Option<Duration>,
-    reached_counts: [u64; Reached::ALL.len() + Reached::LATER.len()],
+    reached_counts: [u64; Reached::ALL.len()],
     pub nodes: Vec<Node>,
     failure: Option<String>,
 }
@@ -74,7 +74,6 @@ impl State {
         &mut self.nodes[id.index()]
     }
 
-    #[doc(hidden)]
     pub fn trace_line(&mut self, line: fmt::Arguments<'_>) {
         self.trace.trace_line(self.now_ns, line);
     }
@@ -213,7 +212,6 @@ impl World {
     }
 
     /// Starts a new process on the node. Panics if the node already has one.
-    #[doc(hidden)]
     pub fn start_process(&self, node: NodeId) {
         let mut state = self.shared.state.borrow_mut();
         state.trace_line(format_args!("node {} begins", node.0));
@@ -432,7 +430,6 @@ impl World {
         StdRng::seed_from_u64(self.shared.state.borrow_mut().rng.random())
     }
 
-    #[doc(hidden)]
     pub fn trace_line(&self, line: fmt::Arguments<'_>) {
         self.shared.state.borrow_mut().trace_line(line);
     }
@@ -460,23 +457,16 @@ impl World {
     }
 
     /// Fails the run if a task makes more than `most` calls to `io` without a chance to yield.
-    #[doc(hidden)]
     pub fn limit_io_calls(&self, most: u64) {
         self.shared.state.borrow_mut().io_calls_limit = most;
     }
 
     /// The most calls to `io` that any task has made without a chance to yield.
-    #[doc(hidden)]
     pub fn io_calls_max(&self) -> u64 {
         self.shared.state.borrow().io_calls_max
     }
 
-    /// How often each rare code path was reached, in the order of [`Reached::ALL`].
-    pub fn reached_counts(&self) -> [u64; Reached::ALL.len()] {
-        Reached::ALL.map(|path| self.reached_count(path))
-    }
-
-    #[doc(hidden)]
+    /// How often a rare code path was reached.
     pub fn reached_count(&self, path: Reached) -> u64 {
         self.shared.state.borrow().reached_counts[path as usize]
     }

@@ -63,20 +63,7 @@ pub enum Reached {
 }
 
 impl Reached {
-    /// The paths that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.
-    #[doc(hidden)]
-    pub const LATER: [Self; 8] = [
-        Self::ReplicaMoved,
-        Self::MoveRestarted,
-        Self::MoveFailed,
-        Self::MoveCompletedAtStart,
-        Self::SurplusCopyFound,
-        Self::StaleDiskFound,
-        Self::StartedWithOfflineDisk,
-        Self::LastPageDeferred,
-    ];
-
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 30] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -99,6 +86,14 @@ impl Reached {
         Self::ReadFromFollower,
         Self::AppendAwaitedMemory,
         Self::PinnedRecordsCopied,
+        Self::ReplicaMoved,
+        Self::MoveRestarted,
+        Self::MoveFailed,
+        Self::MoveCompletedAtStart,
+        Self::SurplusCopyFound,
+        Self::StaleDiskFound,
+        Self::StartedWithOfflineDisk,
+        Self::LastPageDeferred,
     ];
 
     #[inline(always)]

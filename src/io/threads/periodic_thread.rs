@@ -23,7 +23,6 @@ impl PeriodicThread {
     }
 
     /// Makes the thread call `step` now, or right after the current call if one is running. Does not block.
-    #[doc(hidden)]
     pub fn wake(&self) {
         // Ignore a full channel: it already holds a wake-up.
         let _ = self.waker.try_send(());

@@ -37,9 +37,7 @@ pub use error::{StoreProblem, TlsError};
 pub use failure::{FailureCause, TlsFailure, explain};
 pub use handshake_threads::HandshakePriority;
 pub use host_names::HostNames;
-#[doc(hidden)]
 pub use http::agent as http_agent;
-#[doc(hidden)]
 pub use principal_rules::PrincipalRules;
 pub use server::ServerTls;
 pub use stores::trusted_certificates;

@@ -145,13 +145,11 @@ impl ServerTls {
     }
 
     /// Like `load`, for the peer listener, which also accepts certificates that allow only server authentication.
-    #[doc(hidden)]
     pub fn load_for_nodes(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
         Self::load_for(name, settings, Role::ConnectingNode)
     }
 
     /// Fails if the certificate of the peer listener has a defect for which other nodes refuse it.
-    #[doc(hidden)]
     pub fn check_node_certificate(&self) -> Result<(), TlsError> {
         lock(&self.in_use).check_outlook(Outlook::Doubtful)
     }

@@ -91,7 +91,6 @@ impl<'a> Authorizer<'a> {
 
     /// The client's rights on a resource that has several names, such as a schema subject and its topic. The ACLs of all names apply, so a
     /// denial for one name holds for the others.
-    #[doc(hidden)]
     pub fn rights_on_names(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
         let cluster = match self.acls.policy() {
             AclPolicy::Enforced(config) => Some(config),

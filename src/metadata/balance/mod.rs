@@ -23,13 +23,10 @@ mod counts;
 mod layout;
 mod leaders;
 mod racks;
-mod released_names;
 mod repair;
 mod shard_leaders;
 #[cfg(test)]
 mod tests;
-
-pub use released_names::{plan_at_most, plan_replacing};
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -318,7 +318,11 @@ fn a_limited_repair_starts_with_the_partitions_that_keep_the_fewest_replicas() {
     let mut brokers = brokers(4, 1);
     brokers[0].state = BrokerState::Leaving;
     let before = [partition(0, &[0, 1, 2], GB), partition(1, &[0, 1], 0)];
-    let moves = plan_at_most(1, &brokers, &before, Goal::Repair).moves;
+    let extras = Extras {
+        moves_max: Some(1),
+        ..Extras::default()
+    };
+    let moves = plan_with(&extras, &brokers, &before, Goal::Repair).moves;
     assert_eq!(
         moves
             .iter()

@@ -21,33 +21,33 @@ const FAULTS: [BrokerFault; 3] = [
     BrokerFault::CrashLoop,
 ];
 
-/// Prefix of `NodeFault::directory` that marks a fault of only one log directory. A separate field is not possible, because `NodeFault` is
-/// public API and cannot get new fields. An older release shows the prefix as part of the path.
+/// On the wire, this prefix of the directory stands for `NodeFault::is_of_log_dir`.
 const LOG_DIR_PREFIX: &str = "log directory ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFault {
     pub node: NodeId,
     pub fault: BrokerFault,
-    /// The node's data directory, or `log directory PATH` if the fault affects only that one. Empty if it is not known.
+    /// The affected directory. Empty if it is not known.
     pub directory: String,
+    /// Whether only that log directory is offline, and not the whole node.
+    pub is_of_log_dir: bool,
 }
 
 impl NodeFault {
     /// Builds the fault for one offline log directory of a running broker.
-    #[doc(hidden)]
     pub fn of_log_dir(node: NodeId, path: &str) -> Self {
         Self {
             node,
             fault: BrokerFault::DiskOffline,
-            directory: format!("{LOG_DIR_PREFIX}{path}"),
+            directory: path.to_owned(),
+            is_of_log_dir: true,
         }
     }
 
     /// The path of the offline log directory. `None` for a fault of the whole node.
-    #[doc(hidden)]
-    pub fn log_dir(&self) -> Option<&str> {
-        self.directory.strip_prefix(LOG_DIR_PREFIX)
+    fn log_dir(&self) -> Option<&str> {
+        self.is_of_log_dir.then_some(&self.directory)
     }
 
     fn gap(&self) -> Option<(LogDirGap, &str)> {
@@ -58,11 +58,17 @@ impl NodeFault {
         let mut bytes = Vec::new();
         for entry in faults {
             let code = FAULTS.iter().position(|fault| *fault == entry.fault);
-            let length = u16::try_from(entry.directory.len()).unwrap_or(u16::MAX);
+            let prefix = if entry.is_of_log_dir {
+                LOG_DIR_PREFIX
+            } else {
+                ""
+            };
+            let directory = format!("{prefix}{}", entry.directory);
+            let length = u16::try_from(directory.len()).unwrap_or(u16::MAX);
             bytes.extend(entry.node.0.to_be_bytes());
             bytes.push(code.expect("every fault has a code") as u8);
             bytes.extend(length.to_be_bytes());
-            bytes.extend(&entry.directory.as_bytes()[..length.into()]);
+            bytes.extend(&directory.as_bytes()[..length.into()]);
         }
         bytes
     }
@@ -75,10 +81,13 @@ impl NodeFault {
             && let Some((directory, rest)) =
                 rest.split_at_checked(u16::from_be_bytes([high, low]).into())
         {
+            let directory = String::from_utf8_lossy(directory).replace(char::is_control, "?");
+            let log_dir = directory.strip_prefix(LOG_DIR_PREFIX);
             faults.extend(FAULTS.get(usize::from(code)).map(|&fault| Self {
                 node: NodeId(i32::from_be_bytes(*node)),
                 fault,
-                directory: String::from_utf8_lossy(directory).replace(char::is_control, "?"),
+                directory: log_dir.unwrap_or(&directory).to_owned(),
+                is_of_log_dir: log_dir.is_some(),
             }));
             bytes = rest;
         }
@@ -104,9 +113,9 @@ impl NodeFault {
                         "has lost a journal file, so its only replicas may lack acknowledged records"
                     }
                 };
-                format!("{LOG_DIR_PREFIX}{path} of node {node} {state}")
-            } else if self.log_dir().is_some() {
-                format!("{directory} of node {node} is offline")
+                format!("log directory {path} of node {node} {state}")
+            } else if self.is_of_log_dir {
+                format!("log directory {directory} of node {node} is offline")
             } else if directory.is_empty() {
                 format!("the disk of node {node} {state}")
             } else {
@@ -124,20 +133,18 @@ impl NodeFault {
 /// Whether `node` is running with a hung or offline disk. The metadata keeps a fault after its node has stopped, but only a running node
 /// reports the directory, so a fault with a directory shows that the node runs.
 pub(super) fn runs_with_failed_disk(node: NodeId, faults: &[NodeFault]) -> bool {
-    let mut of_node =
-        (faults.iter()).filter(|entry| entry.node == node && entry.log_dir().is_none());
+    let mut of_node = (faults.iter()).filter(|entry| entry.node == node && !entry.is_of_log_dir);
     of_node.any(|entry| entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty())
 }
 
 /// Whether one of the log directories of `node` is offline. Such faults are listed only for brokers that are not fenced.
 pub(super) fn has_offline_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
-    (faults.iter()).any(|entry| entry.node == node && entry.log_dir().is_some())
+    (faults.iter()).any(|entry| entry.node == node && entry.is_of_log_dir)
 }
 
 /// Whether a disk of `node` has failed or is not mounted, while the broker serves from its other disks.
 pub(super) fn has_failed_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
-    (faults.iter())
-        .any(|entry| entry.node == node && entry.log_dir().is_some() && entry.gap().is_none())
+    (faults.iter()).any(|entry| entry.node == node && entry.is_of_log_dir && entry.gap().is_none())
 }
 
 /// Corrects the remedies of a report that was built from the metadata of `node` itself. While its disk hangs, `node` sees no controller even
@@ -244,6 +251,7 @@ mod tests {
             node: NodeId(2),
             fault,
             directory: "/data".into(),
+            is_of_log_dir: false,
         }
     }
 

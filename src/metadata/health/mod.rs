@@ -15,7 +15,6 @@ mod disks;
 mod faults;
 mod pods;
 mod problem;
-pub mod released_names;
 mod replicas;
 mod state;
 mod store;
@@ -26,7 +25,6 @@ mod verdict;
 pub use authorizers::AuthorizerMismatch;
 pub use can_stop::{StopReport, can_stop};
 pub use clock::WrongClock;
-#[doc(hidden)]
 pub use command::{ConnectionFlags, add_connection_flags, shell_word};
 pub use damage::{DamageState, DamagedRecords};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};

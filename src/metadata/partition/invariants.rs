@@ -6,7 +6,6 @@ use corelog_base::model::NodeId;
 
 impl Partition {
     /// Checks `self`, the partition's state after a change from `before`, and returns it. Panics if the change has broken an invariant.
-    #[doc(hidden)]
     #[must_use]
     pub fn checked(self, before: &Self, nodes: &Nodes) -> Self {
         self.assert_invariants(before, |node| nodes.serves(node));

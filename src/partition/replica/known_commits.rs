@@ -8,7 +8,6 @@ use super::Replica;
 impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Whether this leader should adopt `committed_end` as its high watermark: it has those records from an earlier leader, and its ISR is too
     /// small to commit them again.
-    #[doc(hidden)]
     pub fn lacks_commit(&self, committed_end: Offset) -> bool {
         self.high_watermark() < committed_end
             && self.leader().is_ok_and(|leader| {
@@ -19,7 +18,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Raises the high watermark to `mark`, and returns the waiting fetches that now have enough bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn learn_commit(&mut self, mark: LogMark) -> Vec<W> {
         assert!(

@@ -6,36 +6,17 @@ use corelog_base::model::losses::{Losses, LostTail, ReplicaLosses};
 use corelog_base::model::{ImageVersion, LeaderEpoch, Offset, ProducerId};
 use corelog_storage::loss_marks::LossMark;
 
-/// Extends the released `Replica`.
-pub trait KeepsLossMarks {
-    fn set_loss_marks(&mut self, marks: Vec<LossMark>);
-
-    fn loss_marks(&self) -> &[LossMark];
-
-    /// Adds the losses that a leader reports. Returns whether the marks have changed.
-    fn inherit_losses(&mut self, losses: &ReplicaLosses) -> bool;
-
-    /// Replaces the marks that fail commits with those of `losses`. Returns whether the marks have changed.
-    fn replace_damage(&mut self, losses: &ReplicaLosses) -> bool;
-
-    /// Whether the log may lack a batch of the producer's transaction that began in `started_in`.
-    fn may_lack_batches(&self, producer: ProducerId, started_in: ImageVersion) -> bool;
-
-    /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
-    /// that the replica has fetched again from a leader do not count as lost.
-    fn losses(&self, current: LeaderEpoch) -> ReplicaLosses;
-}
-
-impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
-    fn set_loss_marks(&mut self, marks: Vec<LossMark>) {
+impl<A, W: WaitsForBytes> Replica<A, W> {
+    pub fn set_loss_marks(&mut self, marks: Vec<LossMark>) {
         self.loss_marks = marks;
     }
 
-    fn loss_marks(&self) -> &[LossMark] {
+    pub fn loss_marks(&self) -> &[LossMark] {
         &self.loss_marks
     }
 
-    fn inherit_losses(&mut self, losses: &ReplicaLosses) -> bool {
+    /// Adds the losses that a leader reports. Returns whether the marks have changed.
+    pub fn inherit_losses(&mut self, losses: &ReplicaLosses) -> bool {
         let own = self.loss_marks.clone();
         let has_tail = |tail: &LostTail| {
             (own.iter())
@@ -49,7 +30,8 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         marks.iter().any(|mark| !own.contains(mark))
     }
 
-    fn replace_damage(&mut self, losses: &ReplicaLosses) -> bool {
+    /// Replaces the marks that fail commits with those of `losses`. Returns whether the marks have changed.
+    pub fn replace_damage(&mut self, losses: &ReplicaLosses) -> bool {
         let fails_commits =
             |mark: &mut _| !matches!(mark, LossMark::Tail(..) | LossMark::DefersSyncs(..));
         let mut own: Vec<_> = self.loss_marks.extract_if(.., fails_commits).collect();
@@ -60,7 +42,8 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         own != new
     }
 
-    fn may_lack_batches(&self, producer: ProducerId, started_in: ImageVersion) -> bool {
+    /// Whether the log may lack a batch of the producer's transaction that began in `started_in`.
+    pub fn may_lack_batches(&self, producer: ProducerId, started_in: ImageVersion) -> bool {
         // A batch after the crash has passed the sequence check, so none before it is missing.
         let last_epoch = || {
             let last_offset = self.producers.last_offsets().remove(&producer)?;
@@ -77,7 +60,9 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         })
     }
 
-    fn losses(&self, current: LeaderEpoch) -> ReplicaLosses {
+    /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
+    /// that the replica has fetched again from a leader do not count as lost.
+    pub fn losses(&self, current: LeaderEpoch) -> ReplicaLosses {
         let mut losses = Losses::default();
         for &mark in &self.loss_marks {
             match mark {

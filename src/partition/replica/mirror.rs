@@ -9,26 +9,15 @@ use corelog_metadata::LogEnd;
 use corelog_storage::log::{Admission, Extent};
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
-/// Extends the released `Replica`.
-pub trait AcceptsCopies {
+impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Whether this replica leads a mirror partition that is not promoted yet.
-    fn leads_mirror(&self) -> bool;
-
-    /// Appends a copied batch, without the checks of its producer. It must start at the log end.
-    fn append_copy(&mut self, batch: &CheckedBatch, now: TimestampMs) -> Outcome;
-
-    /// Like `end_of_epoch`, but every epoch of a mirror's source ends where the copied records end.
-    /// So a consumer that has moved here keeps its position.
-    fn end_of_epoch_for_client(&self, epoch: LeaderEpoch, current: LeaderEpoch) -> Option<LogEnd>;
-}
-
-impl<A, W: WaitsForBytes> AcceptsCopies for Replica<A, W> {
-    fn leads_mirror(&self) -> bool {
+    pub fn leads_mirror(&self) -> bool {
         self.leader()
             .is_ok_and(|leader| is_mirror_epoch(leader.epoch()))
     }
 
-    fn append_copy(&mut self, batch: &CheckedBatch, now: TimestampMs) -> Outcome {
+    /// Appends a copied batch, without the checks of its producer. It must start at the log end.
+    pub fn append_copy(&mut self, batch: &CheckedBatch, now: TimestampMs) -> Outcome {
         let header = batch.header();
         assert_eq!(
             header.base_offset,
@@ -64,7 +53,13 @@ impl<A, W: WaitsForBytes> AcceptsCopies for Replica<A, W> {
         }
     }
 
-    fn end_of_epoch_for_client(&self, epoch: LeaderEpoch, current: LeaderEpoch) -> Option<LogEnd> {
+    /// Like `end_of_epoch`, but every epoch of a mirror's source ends where the copied records end.
+    /// So a consumer that has moved here keeps its position.
+    pub fn end_of_epoch_for_client(
+        &self,
+        epoch: LeaderEpoch,
+        current: LeaderEpoch,
+    ) -> Option<LogEnd> {
         match last_copied_epoch(epoch, current) {
             Some(last) => Some(LogEnd {
                 epoch,

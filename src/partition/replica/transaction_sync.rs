@@ -14,28 +14,19 @@ pub enum TransactionSync {
     EachBatch,
 }
 
-/// Extends the released `Replica`.
-pub trait SyncsTransactions {
+impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Applies to later appends.
-    fn set_transaction_sync(&mut self, sync: TransactionSync);
-
-    /// Acks wait until the log is synced up to this offset.
-    fn required_sync_end(&self) -> Offset;
-
-    /// An offset after all batches of the producer's open transaction that may be unsynced.
-    fn end_of_transaction(&self, producer: ProducerId) -> Offset;
-}
-
-impl<A, W: WaitsForBytes> SyncsTransactions for Replica<A, W> {
-    fn set_transaction_sync(&mut self, sync: TransactionSync) {
+    pub fn set_transaction_sync(&mut self, sync: TransactionSync) {
         self.transaction_sync = sync;
     }
 
-    fn required_sync_end(&self) -> Offset {
+    /// Acks wait until the log is synced up to this offset.
+    pub fn required_sync_end(&self) -> Offset {
         self.durable.required_sync_end()
     }
 
-    fn end_of_transaction(&self, producer: ProducerId) -> Offset {
+    /// An offset after all batches of the producer's open transaction that may be unsynced.
+    pub fn end_of_transaction(&self, producer: ProducerId) -> Offset {
         if self.producers.transactions().is_open(producer) {
             self.transactional_end
         } else {

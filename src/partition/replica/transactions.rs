@@ -47,7 +47,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// Whether the next ack waits for an fdatasync, because of `flush.messages=1`, a transaction
     /// or a leader without followers.
-    #[doc(hidden)]
     pub fn syncs_next_ack(&self) -> bool {
         let synced = self.log.marks().durable_synced().offset;
         self.durable.syncs_next_ack(synced) || self.commit_awaits_sync()
@@ -55,7 +54,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// Takes a snapshot of the producer state at the log end, which tiered storage needs to upload the segment. It is stored when the rolled
     /// segment is sealed. Call this right after a tiered log rolls a segment.
-    #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self) {
         let snapshot =
             RollSnapshot::take(&self.producers, self.log.end().offset, self.log.epochs());

@@ -17,7 +17,6 @@ pub mod liveness;
 pub mod probes;
 pub mod receipts;
 pub mod receive_state;
-mod released_names;
 pub mod reports;
 pub mod run_check;
 pub mod send_state;

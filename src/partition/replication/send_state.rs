@@ -53,7 +53,6 @@ impl SendState {
         self.next
     }
 
-    #[doc(hidden)]
     pub fn priority(&self) -> PriorityClass {
         self.priority
     }

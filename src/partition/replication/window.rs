@@ -90,7 +90,6 @@ impl Window {
     }
 
     /// Whether catch-up data is in flight and must yield to clients, by keeping the queues of the network and the follower's disk short.
-    #[doc(hidden)]
     pub fn should_catch_up_yield(&self) -> bool {
         let is_in_flight = |priority: PriorityClass| self.used_bytes[priority as usize].get() > 0;
         (is_in_flight(PriorityClass::Backlog) || is_in_flight(PriorityClass::Throttled))

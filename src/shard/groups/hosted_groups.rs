@@ -30,8 +30,7 @@ use corelog_base::record::marker;
 use corelog_base::record::records::Record;
 use corelog_coordinator::WriteOutcome;
 use corelog_coordinator::group::{
-    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest,
-    GroupRules, RewindsOffsets,
+    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules,
 };
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;

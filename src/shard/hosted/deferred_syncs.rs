@@ -15,7 +15,6 @@ use corelog_base::model::ProducerId;
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::clock::Monotonic;
 use corelog_io::{blocking, executor, page_cache};
-use corelog_partition::replica::KeepsLossMarks;
 use corelog_storage::loss_marks::LossMark;
 
 /// The marks change at most this often. A producer that sends nothing for one period loses its mark.

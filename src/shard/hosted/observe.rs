@@ -8,7 +8,6 @@ use corelog_base::model::TopicPartition;
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_partition::recovery::facts::{Configs, Disk, Facts, LogFacts, Metadata, Stream};
 use corelog_partition::recovery::step::{Action, Step, next_step};
-use corelog_partition::replica::KeepsLossMarks;
 use corelog_writer::disk_guard::Room;
 
 /// The metadata of the partition `id`, whose state is `state`.

@@ -8,7 +8,6 @@ use crate::hosted::replication::LeaderDamage;
 use corelog_base::model::NodeId;
 use corelog_io::executor;
 use corelog_metadata::Partition;
-use corelog_partition::replica::KeepsLossMarks;
 
 impl HostedPartition {
     /// Call this before the replica takes its role in `state`. One metadata image can show both

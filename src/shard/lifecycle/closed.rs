@@ -2,8 +2,6 @@
 
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::Offset;
-use corelog_partition::replica::KeepsLossMarks;
-use corelog_storage::log::History;
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::reopen::ClosedLog;
 

@@ -18,7 +18,6 @@ pub(super) mod moving;
 pub mod open_batch;
 pub mod opening;
 mod queue;
-#[doc(hidden)]
 pub mod recovered_set;
 mod replica_config;
 pub(super) mod ring_listing;

@@ -38,10 +38,9 @@ use corelog_storage::recovery::long_scans::{self, LongScans};
 use corelog_storage::recovery::reopen::ClosedLog;
 use corelog_storage::scrub_files;
 
-use corelog_storage::journal::stored::CrashEvidence;
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
-use corelog_storage::log::{History, Log, LogId};
+use corelog_storage::log::{Log, LogId};
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
     Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_with,
@@ -159,7 +158,6 @@ impl OpenError {
 
     /// Whether startup may continue without this partition: the cause is a resource shortage, a foreign directory, a long recovery
     /// or a file with too many bad sectors.
-    #[doc(hidden)]
     pub fn allows_startup(&self) -> bool {
         self.is_shortage()
             || is_postponed(self)
@@ -180,7 +178,6 @@ impl OpenError {
     }
 
     /// Whether the disk can no longer be trusted.
-    #[doc(hidden)]
     pub fn is_disk_failure(&self) -> bool {
         self.file_error().is_some_and(FileError::is_disk_failure)
     }
@@ -225,7 +222,6 @@ impl PartitionToOpen {
     }
 
     /// Adds what recovery needs from `image` to handle missing records: the offsets that the remote store has, and the broker's registration.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_remote_log(self, image: &MetadataImage) -> Self {
         let remote = remote_log(image, self.partition).map(|pointer| pointer.start..pointer.end);
@@ -247,7 +243,6 @@ impl PartitionToOpen {
     }
 
     /// The facts about this replica that are needed to choose its log directory.
-    #[doc(hidden)]
     pub fn placing(&self) -> Placing<'_> {
         let is_new = matches!(
             self.open_reason,

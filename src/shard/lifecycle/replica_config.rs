@@ -5,7 +5,6 @@ use crate::hosted::partition::HostedReplica;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::{LogMark, TopicName};
-use corelog_partition::replica::KeepsLossMarks;
 use corelog_partition::replica::Replica;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use corelog_storage::log::{Log, LogSettings};

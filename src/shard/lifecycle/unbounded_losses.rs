@@ -19,7 +19,6 @@ use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, dir, fs, parallel};
 use corelog_metadata::{ClusterLevel, Loss, MetadataImage};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
-use corelog_storage::journal::stored::CrashEvidence;
 use corelog_writer::log_dir::LogDir;
 
 const MARK_FILE: &str = "unaccepted.loss";

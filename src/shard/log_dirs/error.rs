@@ -16,9 +16,6 @@ pub enum LogDirsError {
     Overlap(String),
     #[error("{} and {} both hold a metadata log, so one of them is a copy or belongs to another node", first.display(), second.display())]
     TwoHomes { first: PathBuf, second: PathBuf },
-    /// No start returns this any more, because it moves the metadata log instead. The variant is released API.
-    #[error("metadata.log.dir is {}, but the metadata log is in {}", configured.display(), found.display())]
-    HomeElsewhere { configured: PathBuf, found: PathBuf },
     #[error(
         "cannot move the metadata log from {} to {}, which {reason}: check metadata.log.dir and the mounts",
         found.display(), target.display()

@@ -18,7 +18,6 @@ use crate::hosted::table::check_epoch;
 use crate::read::position::is_in_no_tier;
 use corelog_io::planted::Planted;
 use corelog_metadata::LogEnd;
-use corelog_partition::replica::AcceptsCopies;
 
 /// Returns the end of the last common epoch if the consumer's records diverge from the log.
 pub fn check(

@@ -22,8 +22,6 @@ use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_io::work_meter::spawn_metered;
 use corelog_metadata::lowered_bounds;
-use corelog_partition::replica::AcceptsCopies;
-use corelog_storage::log::History;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 

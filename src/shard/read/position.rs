@@ -12,7 +12,6 @@ use crate::read::replica_selector::preferred_replica;
 use corelog_base::model::NodeId;
 use corelog_io::executor;
 use corelog_metadata::LogEnd;
-use corelog_partition::replica::AcceptsCopies;
 
 /// For this long after an election a fetch waits for the new leader's high watermark, even if other partitions have records. Clients back off
 /// much longer after an error.

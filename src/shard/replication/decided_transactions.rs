@@ -15,7 +15,6 @@ use corelog_base::model::{
     CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
-use corelog_partition::replica::AcceptsCopies;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
 /// The producers whose open transactions on this leader lie wholly below `remote_end`. A producer with a later batch is left out: that

@@ -141,7 +141,7 @@ impl LocalShards {
                     isolation: IsolationLevel::ReadUncommitted,
                 }];
                 LocalCall::HighWatermark(
-                    self.call(shard, |reply| Command::ListOffsets(items, reply)),
+                    self.call(shard, |reply| Command::ListOffsets(items, None, reply)),
                 )
             }
         }

@@ -25,7 +25,6 @@ use corelog_base::model::{BrokerEpoch, CoordinatorEpoch, Marker, ProducerId, Tra
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::Record;
 use corelog_coordinator::WriteOutcome;
-use corelog_coordinator::transaction::TracksRestarts;
 use corelog_coordinator::transaction::{
     Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
     TransactionReply, TransactionRequest, TransactionState, TransactionWriteId,

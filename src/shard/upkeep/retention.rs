@@ -29,7 +29,6 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
 use corelog_metadata::Partition;
 use corelog_partition::recovery::bounds;
-use corelog_partition::replica::AcceptsCopies;
 
 use corelog_storage::log::LogId;
 

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use crate::hosted::partition::HostedPartition;
 use corelog_io::executor;
-use corelog_storage::log::History;
 use corelog_storage::segment::segment_table::{self, NewTable};
 
 /// The most tables that one call begins to write. The others wait for the next call.

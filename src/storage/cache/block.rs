@@ -18,7 +18,6 @@ pub struct BlockKey {
 }
 
 /// Names a data object in the remote store.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RemoteSegmentKey {
     pub partition: TopicPartition,
@@ -81,7 +80,6 @@ impl Block {
         Self::new(CacheKey::Local(key), range, retention)
     }
 
-    #[doc(hidden)]
     pub fn downloading(segment: RemoteSegmentKey, range: Range<FilePosition>) -> Self {
         assert!(!range.is_empty(), "{range:?} of {segment:?} is empty");
         Self::new(CacheKey::Remote(segment, range.end), range, Retention::Kept)

@@ -150,7 +150,6 @@ impl Cache {
     }
 
     /// Records that a consumer has read `bytes` from the cache of recent writes.
-    #[doc(hidden)]
     pub fn on_tail_read(&self, bytes: usize) {
         let consumed_bytes = &mut self.0.borrow_mut().consumed_bytes;
         *consumed_bytes = (*consumed_bytes + bytes).min(CONSUMED_BYTES_MAX);
@@ -177,7 +176,6 @@ impl Cache {
     }
 
     /// The remote segment's first cached block that ends after `position`. Remote blocks do not overlap.
-    #[doc(hidden)]
     pub fn remote_block_from(
         &self,
         segment: RemoteSegmentKey,

@@ -268,7 +268,6 @@ impl PartitionDirectory {
     }
 
     /// Renames whatever has this name to a stray directory. Does blocking I/O. The caller must then sync the log directory.
-    #[doc(hidden)]
     pub fn displace(&self) -> Result<PathBuf, FileError> {
         let name = RemovedDirName::stray(&self.topic, self.partition.partition);
         let to = self.path.with_file_name(name.to_string());

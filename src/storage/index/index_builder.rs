@@ -139,7 +139,6 @@ impl IndexBuilder {
         }
     }
 
-    #[doc(hidden)]
     pub fn memory_bytes(&self) -> usize {
         self.offsets.memory_bytes() + self.times.memory_bytes()
     }
@@ -149,7 +148,6 @@ impl IndexBuilder {
     ///
     /// The index files keep the `saved` entries that they already have. Removed entries that were not saved yet are never written. So a result
     /// of [`Self::lengths`] from before this call must not be saved afterwards.
-    #[doc(hidden)]
     pub fn thin(&mut self, spacing_bytes: u64, saved: IndexLengths) {
         let saved = self.in_memory(saved);
         let mut offsets = OffsetIndex::new(self.base_offset());

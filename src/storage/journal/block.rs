@@ -137,7 +137,6 @@ impl BlockBuilder {
     }
 
     /// Encodes the block into `out`, which must have the size of the block including its padding.
-    #[doc(hidden)]
     pub fn encode_into(mut self, head: BlockHead, out: &mut [u8]) {
         drain_into(&mut self, head, out);
     }

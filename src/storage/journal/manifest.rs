@@ -113,7 +113,6 @@ impl Manifest {
     }
 
     /// The id that marks the blocks of the shard's ack buffer (its page-cache file of unwritten log bytes). `None` if the journal has no such files.
-    #[doc(hidden)]
     pub fn ack_buffer_id(&self, shard: ShardId) -> Option<RingId> {
         (self.version == ACK_BUFFER_VERSION).then(|| self.ring_id(shard).of_ack_buffer())
     }

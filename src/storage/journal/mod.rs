@@ -62,7 +62,6 @@ mod salvage;
 mod scan;
 mod slots;
 pub mod stored;
-#[doc(hidden)]
 pub mod summary;
 pub mod synced_ends;
 #[cfg(test)]

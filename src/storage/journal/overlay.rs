@@ -8,7 +8,6 @@ use std::path::Path;
 use super::block::Entry;
 use super::replay::Placement;
 use super::scan::{self, InRing, ScannedRing, Trust};
-use super::stored::CrashEvidence;
 use super::stored::{JournalError, JournalLoss, Source, StoredJournal};
 use crate::recovery::recover::Crash;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};

@@ -138,7 +138,6 @@ impl RingHeader {
 
     /// A lower bound on the number of blocks ever stored in the shard's ack buffer. An ack buffer file with fewer blocks is stale. `pages` are the
     /// first `HEADER_BYTES` of this ring file.
-    #[doc(hidden)]
     pub fn buffered_below(&self, pages: &[u8]) -> BlockSequence {
         let frame = slots::decode(pages, PAGE_BYTES).ok();
         let count =
@@ -233,18 +232,15 @@ impl Ring {
     }
 
     /// The bytes from `place` to the ring's head, where the next block goes.
-    #[doc(hidden)]
     pub fn bytes_after(&self, place: RingPlace) -> u64 {
         self.head.passed_bytes - place.passed_bytes
     }
 
     /// The number of blocks stored in the shard's ack buffer so far, as the next write of this ring's header will record it.
-    #[doc(hidden)]
     pub fn buffered_below(&self) -> BlockSequence {
         self.buffered_below
     }
 
-    #[doc(hidden)]
     pub fn set_buffered_below(&mut self, below: BlockSequence) {
         assert!(self.buffered_below <= below);
         self.buffered_below = below;
@@ -291,7 +287,6 @@ impl Ring {
     }
 
     /// The range of file positions that the next call of `place` would allocate for a block of `size_bytes`.
-    #[doc(hidden)]
     pub fn next_positions(&self, size_bytes: usize) -> Range<u64> {
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
         let start = self.header.position_of(self.place_for(padded_bytes)).0;

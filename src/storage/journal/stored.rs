@@ -30,7 +30,6 @@ use corelog_io::{page_cache, parallel};
 mod crash_evidence;
 
 pub use super::replay::ReplayTarget;
-pub use crash_evidence::CrashEvidence;
 
 /// How many offsets a log skips for each lost journal byte whose batches are unknown, so that no acknowledged offset is reused. A byte cannot
 /// have held more records: each record has a different offset delta, so even a compressed record takes more than one bit.
@@ -341,7 +340,6 @@ impl StoredJournal {
 
     /// The offsets that the partition may have used in damaged journal blocks. `ring` is the shard whose journal it wrote to, or `None` if
     /// that is unknown because the manifest is lost.
-    #[doc(hidden)]
     pub fn lost_entries(&self, partition: TopicPartition, ring: Option<ShardId>) -> LostEntries {
         let (waiting, mut all) = (self.waiting(), LostEntries::default());
         let journal_ring =

@@ -18,7 +18,7 @@ use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
 use super::ring::{BlockSequence, HEADER_BYTES, RING_BYTES_MIN, Ring, RingPlace};
 use super::rings::{self, PreparedRing, ring_path};
 use super::slots::ACK_BUFFER_VERSION;
-use super::stored::{CrashEvidence, JournalError, StoredJournal};
+use super::stored::{JournalError, StoredJournal};
 use super::synced_ends::SyncedEndsFile;
 use super::{RingDamage, guard};
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
@@ -70,7 +70,7 @@ impl Data {
     }
 
     fn prepare(&mut self) {
-        self.rings = crate::released_names::prepare(self.path(), 2, RING_BYTES_MIN).unwrap();
+        self.rings = crate::shorthands::prepare(self.path(), 2, RING_BYTES_MIN).unwrap();
     }
 
     fn path(&self) -> &Path {

@@ -5,7 +5,7 @@ use crate::checkpoint::{CHECKPOINT_FILE, CheckpointDamage};
 use crate::journal::overlay::PartitionOverlay;
 use crate::recovery::recover::{Recovered, RecoveryRules};
 use crate::recovery::truncation::{self, log_path};
-use crate::released_names::recover;
+use crate::shorthands::recover;
 use crate::verify::{Fault as VerifyFault, verify_partition};
 use corelog_base::model::{
     LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId,

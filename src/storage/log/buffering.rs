@@ -14,7 +14,6 @@ impl Log {
     /// An entry starts on a sector boundary, so it repeats some bytes that are already durable. A power loss may drop the segment write of those
     /// bytes after the ack buffer has freed them. Without the repetition, replay would then leave zeros before the entry in that sector, and
     /// recovery would report a torn write as damage.
-    #[doc(hidden)]
     pub fn buffer_entry_bytes(&self) -> Option<u64> {
         let end = self.appender.end();
         let new_bytes = end.bytes - self.marks.durable_reach().bytes;
@@ -23,7 +22,6 @@ impl Log {
     }
 
     /// Adds the bytes that are not durable yet to `block`, as one ack buffer entry. Returns the entry's end, for [`Self::on_buffered`].
-    #[doc(hidden)]
     pub fn add_to_buffer_block(
         &self,
         block: &mut BlockBuilder,
@@ -47,14 +45,12 @@ impl Log {
         self.appender.end()
     }
 
-    #[doc(hidden)]
     pub fn on_buffered(&mut self, end: Reach) {
         self.marks.on_buffered(end);
         self.assert_invariants();
     }
 
     /// Sends the bulk of a large append straight to the segment, so that at most `entry_bytes_max` remain to be copied to the ack buffer.
-    #[doc(hidden)]
     pub fn bypass_ack_buffer(&mut self, entry_bytes_max: u64) {
         let durable_bytes = self.marks.durable_reach().bytes;
         self.appender
@@ -64,14 +60,12 @@ impl Log {
 
     /// Requests a disk write of the bytes below `end_bytes` that are only in the ack buffer. They go to the segment if at least
     /// `threshold_bytes` have accumulated, and otherwise to the journal. Returns false if their write was already requested.
-    #[doc(hidden)]
     pub fn flush_buffered(&mut self, end_bytes: u64, threshold_bytes: u64) -> bool {
         assert!(end_bytes <= self.marks.buffered_bytes());
         self.appender.flush_buffered(end_bytes, threshold_bytes)
     }
 
     /// Whether bytes that are only in the ack buffer (a page-cache file) must now be written to the journal, through [`Self::add_to_block`].
-    #[doc(hidden)]
     pub fn is_journal_due(&self) -> bool {
         self.appender.is_journal_due()
     }

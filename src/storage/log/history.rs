@@ -10,32 +10,14 @@ use crate::segment::sealed_segment::SealedSegment;
 use crate::segment::sealed_segments::SealedSegments;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 
-/// Extends the released `Log`.
-pub trait History {
+impl Log {
     /// The sealed segments that end above `offset`, oldest first.
-    fn sealed_from(&self, offset: Offset) -> impl Iterator<Item = &Rc<SealedSegment>>;
-
-    /// The first segment of [`Log::plan_time_lookup`] that is active or ends above `from`.
-    fn next_by_time(
-        &self,
-        timestamp: TimestampMs,
-        from: Offset,
-        end: LogMark,
-    ) -> Option<SegmentView>;
-
-    /// Gives a reopened log the sealed segments that it had before it was closed, as far as they precede its active segment.
-    fn adopt_sealed(&mut self, closed: &Log);
-
-    /// Exchanges all sealed segments at once, to move them from a closed log to its successor in the same directory.
-    fn replace_sealed(&mut self, sealed: SealedSegments) -> SealedSegments;
-}
-
-impl History for Log {
-    fn sealed_from(&self, offset: Offset) -> impl Iterator<Item = &Rc<SealedSegment>> {
+    pub fn sealed_from(&self, offset: Offset) -> impl Iterator<Item = &Rc<SealedSegment>> {
         self.sealed.iter_from(offset)
     }
 
-    fn next_by_time(
+    /// The first segment of [`Log::plan_time_lookup`] that is active or ends above `from`.
+    pub fn next_by_time(
         &self,
         timestamp: TimestampMs,
         from: Offset,
@@ -44,12 +26,14 @@ impl History for Log {
         self.views_by_time(timestamp, from, end).next()
     }
 
-    fn replace_sealed(&mut self, sealed: SealedSegments) -> SealedSegments {
+    /// Exchanges all sealed segments at once, to move them from a closed log to its successor in the same directory.
+    pub fn replace_sealed(&mut self, sealed: SealedSegments) -> SealedSegments {
         sealed.assert_invariants(self.active.base_offset());
         std::mem::replace(&mut self.sealed, sealed)
     }
 
-    fn adopt_sealed(&mut self, closed: &Log) {
+    /// Gives a reopened log the sealed segments that it had before it was closed, as far as they precede its active segment.
+    pub fn adopt_sealed(&mut self, closed: &Log) {
         assert!(
             self.sealed.is_empty(),
             "only a reopened log adopts segments"

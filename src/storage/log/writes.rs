@@ -47,7 +47,6 @@ impl Log {
     }
 
     /// The bytes in full write buffers that wait for their segment write, if `write.caching` has acknowledged bytes from memory. Otherwise 0.
-    #[doc(hidden)]
     pub fn cached_backlog_bytes(&self) -> usize {
         if self.marks().has_cached_writes() {
             self.appender.backlog_bytes()
@@ -77,7 +76,6 @@ impl Log {
     }
 
     /// Adds the log's next journal entry (see [`Self::take_for_journal`]) to the journal write `block`, along with its batches' sizes and CRCs.
-    #[doc(hidden)]
     pub fn add_to_block(
         &mut self,
         block: &mut BlockBuilder,

@@ -7,6 +7,5 @@
 
 pub mod producer_snapshot;
 pub mod producer_state;
-#[doc(hidden)]
 pub mod roll_snapshot;
 pub mod stored_batches;

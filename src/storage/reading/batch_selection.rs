@@ -59,7 +59,6 @@ pub fn select(
 
 /// Like [`select`], but also checks the order of the offsets if `order` is given. A batch with damaged offsets is then never selected, and
 /// is reported as corrupt if it may hold the wanted offset. All calls for one read share one `order`.
-#[doc(hidden)]
 pub fn select_in_order(
     run: &ByteRun,
     wanted: Wanted,

@@ -30,7 +30,6 @@ impl ByteRun {
     }
 
     /// Like `push`, for a piece that keeps a buffer of `buffer_bytes` alive.
-    #[doc(hidden)]
     pub fn push_part(&mut self, piece: Bytes, buffer_bytes: usize) {
         self.end = self.end.plus(piece.len() as u64);
         if !piece.is_empty() {
@@ -40,7 +39,6 @@ impl ByteRun {
     }
 
     /// An upper bound on the memory of the buffers that these bytes keep alive. Taking a sub-range does not lower the bound.
-    #[doc(hidden)]
     #[inline]
     pub fn buffer_bytes(&self) -> usize {
         self.buffer_bytes
@@ -48,7 +46,6 @@ impl ByteRun {
 
     /// Wraps the last piece in an owner object made by `wrap`, which is dropped with the last reference to that piece. A caller can use this to
     /// release a memory reservation.
-    #[doc(hidden)]
     pub fn wrap_last_piece<T: AsRef<[u8]> + Send + 'static>(
         &mut self,
         wrap: impl FnOnce(Bytes) -> T,
@@ -95,7 +92,6 @@ impl ByteRun {
     }
 
     /// Narrows the bytes to the file positions from `start` to `end`, which must both lie within them.
-    #[doc(hidden)]
     pub fn into_range(mut self, start: FilePosition, end: FilePosition) -> Self {
         assert!(
             self.start <= start && start <= end && end <= self.end,
@@ -149,7 +145,6 @@ impl ByteRun {
         }
     }
 
-    #[doc(hidden)]
     pub fn to_vec(&self) -> Vec<u8> {
         self.pieces.concat()
     }

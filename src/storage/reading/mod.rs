@@ -10,7 +10,6 @@ pub mod byte_run;
 mod descriptor_queue;
 mod loaded_indexes;
 pub mod newest_record;
-#[doc(hidden)]
 pub mod offset_order;
 pub mod open_files;
 pub mod read_ahead;

@@ -148,7 +148,6 @@ impl OpenFiles {
     }
 
     /// Opens a file without caching it. The file counts against the shard's limit of open files until it is closed.
-    #[doc(hidden)]
     pub async fn open_uncached(
         &self,
         path: &Path,
@@ -238,7 +237,6 @@ impl OpenFiles {
     }
 
     /// The number of tasks that have timed out waiting for a descriptor since the last call.
-    #[doc(hidden)]
     pub fn take_timeout_count(&self) -> u64 {
         self.waiting.take_timeout_count()
     }

@@ -109,20 +109,17 @@ impl ReadAhead {
     }
 
     /// Limits the memory of the indexes of sealed segments.
-    #[doc(hidden)]
     pub fn with_index_limit(self, limit_bytes: usize) -> Self {
         self.shared.indexes.replace(LoadedIndexes::new(limit_bytes));
         self
     }
 
     /// Counts a sealed segment's newly loaded indexes against the shard's limit on index memory. Older indexes may be made sparser or dropped.
-    #[doc(hidden)]
     pub fn count_indexes(&self, segment: &Rc<SealedSegment>) {
         self.shared.indexes.borrow_mut().add(segment);
     }
 
     /// Like [`Floor::load_index`], but also counts the loaded index against the shard's limit on index memory.
-    #[doc(hidden)]
     pub async fn load_index(&self, floor: &Floor) -> bool {
         let is_loaded = floor.load_index().await;
         if is_loaded && let Floor::InIndexOf(segment) = floor {

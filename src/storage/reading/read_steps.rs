@@ -29,7 +29,6 @@ impl ReadSteps {
     }
 
     /// Resets the budget for the next slice of the same read.
-    #[doc(hidden)]
     pub fn next_slice(&mut self) {
         self.left = READ_STEPS_PER_SLICE;
     }

@@ -121,7 +121,6 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
 
 /// Verifies the checksums of the batches from `start` to `end`, and returns the end of the valid batches before the first invalid one. Bytes
 /// from disk are not trusted. A batch is checked only once while its blocks stay in the cache. Yields to other tasks as it works.
-#[doc(hidden)]
 pub async fn intact_end(
     run: &ByteRun,
     blocks: &SourceBlocks,

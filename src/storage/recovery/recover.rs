@@ -40,7 +40,6 @@ mod new_point;
 mod reading;
 mod table;
 
-#[doc(hidden)]
 pub use super::salvage::LostEntries;
 pub use damage::Repair;
 use damage::Tail;

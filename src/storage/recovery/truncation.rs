@@ -321,7 +321,6 @@ pub fn start_over(
 
 /// Empties the tiered log in `dir`. The log then continues from `start`, which has the local start offset and the leader epochs and producer
 /// state at that offset. If this is interrupted, the log is a prefix of what it was, or has been reset. Does blocking I/O.
-#[doc(hidden)]
 pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> {
     remove_log(dir)?;
     start.write(dir)?;
@@ -331,7 +330,6 @@ pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> 
 
 /// Removes all local records of a tiered log, but keeps `local-start.checkpoint`, which describes the records that are only in the remote store.
 /// If that file is missing or damaged, or describes no record from `log_start` on, the log starts over at offset 0. Does blocking I/O.
-#[doc(hidden)]
 pub fn remove_local_records(
     dir: &Path,
     partition: TopicPartition,

@@ -26,7 +26,6 @@ pub struct ToSeal {
     /// The index entries that are not in the index files yet.
     pub index_tail: IndexTail,
     /// The producer snapshot at the segment's end. Set only in a tiered log.
-    #[doc(hidden)]
     pub producers: Option<RollSnapshot>,
 }
 
@@ -95,7 +94,6 @@ impl SealedSegments {
     }
 
     /// The completely sealed segments, oldest first: they are synced and have their exact length. Empty while compaction is replacing segments.
-    #[doc(hidden)]
     pub fn settled(&self) -> impl Iterator<Item = &Rc<SealedSegment>> {
         self.segments.iter().take(self.sealed_count())
     }
@@ -291,7 +289,13 @@ mod tests {
 
     fn due(bytes: Option<u64>, ms: Option<u64>, start: i64, below: i64) -> Vec<Due> {
         let rules = RetentionRules { bytes, ms };
-        three().due(rules, 350, Offset(start), Offset(below), TimestampMs(3_000))
+        three().due_by(
+            AgeBasis::Records,
+            rules,
+            350,
+            Offset(start)..Offset(below),
+            TimestampMs(3_000),
+        )
     }
 
     #[test]
@@ -323,7 +327,13 @@ mod tests {
             bytes: None,
             ms: Some(0),
         };
-        let due = segments.due(rules, 350, Offset(0), Offset(100), TimestampMs(9_000));
+        let due = segments.due_by(
+            AgeBasis::Records,
+            rules,
+            350,
+            Offset(0)..Offset(100),
+            TimestampMs(9_000),
+        );
         assert_eq!(due, [Due::Age; 2]);
     }
 

@@ -138,7 +138,6 @@ impl TransactionState {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
 
-    #[doc(hidden)]
     pub fn producer_count(&self) -> usize {
         self.producers.len()
     }
@@ -308,7 +307,6 @@ impl TransactionState {
     }
 
     /// Forgets the producers without an open transaction whose last marker has expired.
-    #[doc(hidden)]
     pub fn expire(&mut self, expiry: Expiry) {
         self.producers.retain(|_, row| !row.has_expired(expiry));
         self.producers.shrink_to(2 * self.producers.len());

@@ -32,9 +32,9 @@ use corelog_storage::log::{Log, LogId, LogSettings};
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
 use corelog_storage::recovery::recover::{FoundLog, RecoveryRules};
-use corelog_storage::released_names::recover;
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_times::SegmentTimes;
+use corelog_storage::shorthands::recover;
 
 const DATA: &str = "/data";
 const DIRECTORY_SUFFIX: &str = "-0";

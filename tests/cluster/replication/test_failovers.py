@@ -74,7 +74,7 @@ class TestFailovers:
 
     def test_the_load_generator_leaves_a_silent_leader(self, cluster):
         p0, report = Replicated(cluster, "load"), cluster.folder / "load.json"
-        flags = "--topic load --partitions 1 --replication 3 --acks all --idempotence --rate 1MB/s --duration 20s --warmup 0s --consumers 0"
+        flags = "--topic load --partitions 1 --replication-factor 3 --acks all --idempotence --rate 1MB/s --duration 20s --warmup 0s --consumers 0"
         command = [f"{cluster.binary}-perf", "run", *flags.split(), "--read-duration=0s", "--baseline-seconds=0s", "-b", cluster.clients[2], "--json", report]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
             until("the load has begun", lambda: p0.segments(2))

@@ -14,10 +14,12 @@ use corelog_io::clock::Clock;
 use corelog_storage::cache::{Cache, CacheBudget};
 use corelog_storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
+use corelog_storage::cleaner::pass::Pass;
 use corelog_storage::cleaner::segment_group::SegmentGroup;
 use corelog_storage::cleaner::swap::Swap;
 use corelog_storage::index::index_builder::{IndexBuilder, IndexLengths};
 use corelog_storage::index::index_files::IndexTail;
+use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::log::{Log, LogId, LogSettings, ReadPlan};
 use corelog_storage::producers::producer_snapshot;
@@ -28,11 +30,11 @@ use corelog_storage::reading::read_ahead::ReadAhead;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{TimestampedOffset, find_by_time, read_batches};
 use corelog_storage::recovery::recover::{FoundLog, Recovered, RecoveryRules};
-use corelog_storage::released_names::recover;
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_storage::segment::segment_name::{CLEANED_SUFFIX, SegmentFileKind, SegmentFileName};
 use corelog_storage::segment::segment_times::SegmentTimes;
+use corelog_storage::shorthands::recover;
 use rustc_hash::FxHashMap;
 
 pub const RULES: RecoveryRules = RecoveryRules {
@@ -259,8 +261,9 @@ pub async fn clean(
         assert!(map.end() > from, "each pass gets on");
         let reached = segments.partition_point(|it| it.base_offset() < map.end());
         for group in SegmentGroup::divide(&segments[..reached], SEGMENT_BYTES) {
+            let pass = Pass::new(&LeaderEpochs::default(), map.end());
             let cleaned = cleaning
-                .clean(&group, &map, last_of_producers, &mut supervisor)
+                .clean_in(&pass, &group, &map, last_of_producers, &mut supervisor)
                 .await?;
             if let Some(cleaned) = cleaned {
                 cleaned

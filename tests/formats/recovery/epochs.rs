@@ -3,7 +3,7 @@
 use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
 use corelog_base::record::encode::BatchBuilder;
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
-use corelog_storage::released_names::recover;
+use corelog_storage::shorthands::recover;
 
 use crate::recovery::writer::{RULES, log_name, partition};
 

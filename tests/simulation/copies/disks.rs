@@ -10,7 +10,6 @@ use std::time::Duration;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{NodeId, Offset};
 use corelog_base::record::RecordBatchHeader;
-use corelog_io::simulation::Remounts;
 use corelog_io::simulation::{Files, NodeId as Host, World};
 use corelog_metadata::Partition;
 use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};

@@ -24,7 +24,7 @@ const HEADROOM_DOUBTFUL_MAX: Percent = Percent { hundredths: 5_000 };
 pub struct SizeArgs {
     /// Print the reference estimate (1 million 1 KB messages per second, retained for 7 days, replication factor 3) line by line.
     /// With --from, also calculate it with measured inputs
-    #[arg(long = "reference", alias = "walkthrough", conflicts_with_all = ["DemandArgs", "BrokerArgs"])]
+    #[arg(long = "reference", conflicts_with_all = ["DemandArgs", "BrokerArgs"])]
     pub walkthrough: bool,
     #[command(flatten)]
     pub demand: DemandArgs,

@@ -41,7 +41,7 @@ pub struct DemandArgs {
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub compression_ratio: Option<f64>,
     /// Replicas per partition, including the leader [default: 3]
-    #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
+    #[arg(long = "replication-factor", value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
     pub replication_factor: Option<u64>,
     /// Racks or availability zones that the brokers are spread over; 1 if they have no broker.rack [default: 3]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]

@@ -59,7 +59,11 @@ fn a_wrong_sweep_is_refused_with_its_reason() {
         ("binary=a,b", "", "the same for all points"),
         ("copies=1,2 replication-factor=3,4", "", "twice"),
         ("acks=1,all", "--acks=0", "both set and swept"),
-        ("replication-factor=1,2", "--copies 3", "both set and swept"),
+        (
+            "replication-factor=1,2",
+            "--replication-factor 3",
+            "both set and swept",
+        ),
         (
             "topic-config=a=1,2",
             "--topic-config a=3",

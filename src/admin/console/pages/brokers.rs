@@ -154,7 +154,7 @@ pub(super) fn rows(
                 is_silent: !broker.is_fenced && silent.iter().any(|silent| silent.broker == node.0),
                 fault: faults
                     .iter()
-                    .find(|entry| entry.node == node && entry.log_dir().is_none())
+                    .find(|entry| entry.node == node && !entry.is_of_log_dir)
                     .map(|entry| entry.fault.name()),
                 listeners: broker
                     .listeners

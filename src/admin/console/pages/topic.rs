@@ -66,6 +66,7 @@ pub fn build(
         value: entry.value,
         source: match entry.source {
             Source::Topic => "topic",
+            Source::Group => "group",
             Source::DynamicBroker => "broker",
             Source::DynamicDefault => "cluster",
             Source::Static => "static",

@@ -9,6 +9,22 @@ fn file(text: &str) -> tempfile::NamedTempFile {
     file
 }
 
+impl Loaded {
+    /// Loads without environment variables and the host name lookup.
+    pub(crate) fn from_command_line(
+        file: Option<&Path>,
+        assignments: &[String],
+        data: Option<&Path>,
+    ) -> Result<Self, LoadError> {
+        Self::from_sources(&Sources {
+            file,
+            assignments,
+            data,
+            ..Sources::default()
+        })
+    }
+}
+
 fn of_file(text: &str) -> Result<Loaded, LoadError> {
     Loaded::from_command_line(Some(file(text).path()), &[], None)
 }

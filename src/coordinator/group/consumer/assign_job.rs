@@ -22,7 +22,6 @@ use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 /// (members + topic names + partitions) * distinct subscriptions * distinct member racks.
 const SMALL_WEIGHT_MAX: usize = 2_000;
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct AssignJob {
     id: JobId,
@@ -47,7 +46,6 @@ struct Candidate {
     target: Option<Partitions>,
 }
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Assigned {
     pub(super) id: JobId,

@@ -41,7 +41,6 @@ pub fn subscription_bytes(names: &[TopicName]) -> usize {
 }
 
 /// A job that finds the topics that match `regex` and that `caller` is authorized to describe.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct MatchJob {
     pub group: GroupId,

@@ -9,7 +9,6 @@ use crate::group::write::Effects;
 use corelog_base::model::TimestampMs;
 use corelog_io::clock::Monotonic;
 
-#[doc(hidden)]
 impl<T> Coordinator<T> {
     /// Whether a member of the group subscribes with this regex. If so, the regex is known to be valid.
     pub fn uses_regex(&self, group: &GroupId, regex: &str) -> bool {

@@ -26,27 +26,16 @@ pub trait LossReports: Debug {
     fn may_tag_expire_time(&self) -> bool;
 }
 
-/// Extends the released `Coordinator`.
-pub trait RewindsOffsets {
-    fn with_losses(self, losses: Rc<dyn LossReports>) -> Self;
-
-    /// The partitions for which `request` would return an offset.
-    fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition>;
-
-    /// The offsets of `request` that can follow records of an earlier leader epoch: a consumer commits them, and the group has not committed
-    /// in the current epoch yet.
-    fn possibly_late<'a>(&self, request: &'a CommitRequest) -> Vec<&'a OffsetToCommit>;
-}
-
-impl<T> RewindsOffsets for Coordinator<T> {
-    fn with_losses(self, losses: Rc<dyn LossReports>) -> Self {
+impl<T> Coordinator<T> {
+    pub fn with_losses(self, losses: Rc<dyn LossReports>) -> Self {
         Self {
             losses: Some(losses),
             ..self
         }
     }
 
-    fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition> {
+    /// The partitions for which `request` would return an offset.
+    pub fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition> {
         let group = self.groups.get(&request.group);
         let fetched = group.and_then(|group| group.fetch(request, None).ok());
         let committed = fetched
@@ -61,7 +50,9 @@ impl<T> RewindsOffsets for Coordinator<T> {
             .collect()
     }
 
-    fn possibly_late<'a>(&self, request: &'a CommitRequest) -> Vec<&'a OffsetToCommit> {
+    /// The offsets of `request` that can follow records of an earlier leader epoch: a consumer commits them, and the group has not committed
+    /// in the current epoch yet.
+    pub fn possibly_late<'a>(&self, request: &'a CommitRequest) -> Vec<&'a OffsetToCommit> {
         let group = self.groups.get(&request.group);
         let is_consumer = request.generation != Generation::NONE || request.transaction.is_some();
         let is_possibly_late = |wanted: &&OffsetToCommit| {

@@ -5,7 +5,7 @@ use std::mem;
 use std::rc::Rc;
 
 use super::stage::*;
-use crate::group::{CommitRequest, Coordinator, LossReports, RewindsOffsets};
+use crate::group::{CommitRequest, Coordinator, LossReports};
 use corelog_base::model::losses::{Losses, LostTail};
 use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 

@@ -17,31 +17,6 @@ pub struct OngoingTransaction {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// Extends the released `Coordinator`.
-pub trait TracksRestarts<T> {
-    /// Reports that a broker has restarted since the last request.
-    fn on_broker_restart(&mut self);
-
-    /// Sets the version of the metadata in which new transactions begin.
-    fn set_image_version(&mut self, version: ImageVersion);
-
-    fn ongoing(&self, id: &TransactionalId, producer: Producer) -> Option<OngoingTransaction>;
-
-    /// The open transaction of a producer id, if it includes `partition`.
-    fn open_in(
-        &self,
-        producer_id: ProducerId,
-        partition: TopicPartition,
-    ) -> Option<(TransactionalId, DescribedTransaction)>;
-
-    /// Makes the commit of the ongoing transaction abort it, and fail with `NotInTransaction`, also when it is repeated at a later
-    /// coordinator. The producer's own abort is then a retry, so it can continue.
-    fn refuse_commit(&mut self, id: &TransactionalId);
-
-    /// Aborts an ongoing transaction of which an operator aborts a part. Its producer is fenced as after a timeout.
-    fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T>;
-}
-
 impl<T> Coordinator<T> {
     /// The abort that replaces `request`, if that is a refused commit.
     pub(super) fn replacing_abort(
@@ -70,19 +45,21 @@ impl<T> Coordinator<T> {
     }
 }
 
-impl<T> TracksRestarts<T> for Coordinator<T> {
-    fn on_broker_restart(&mut self) {
+impl<T> Coordinator<T> {
+    /// Reports that a broker has restarted since the last request.
+    pub fn on_broker_restart(&mut self) {
         for id in self.open.keys() {
             let entry = self.entries.get_mut(id).expect("an open id never expires");
             entry.spans_restart = entry.transaction.state == TransactionState::Ongoing;
         }
     }
 
-    fn set_image_version(&mut self, version: ImageVersion) {
+    /// Sets the version of the metadata in which new transactions begin.
+    pub fn set_image_version(&mut self, version: ImageVersion) {
         self.image_version = Some(version);
     }
 
-    fn ongoing(&self, id: &TransactionalId, producer: Producer) -> Option<OngoingTransaction> {
+    pub fn ongoing(&self, id: &TransactionalId, producer: Producer) -> Option<OngoingTransaction> {
         let entry = self.entries.get(id)?;
         let transaction = &entry.transaction;
         (transaction.state == TransactionState::Ongoing && transaction.producer == producer).then(
@@ -95,7 +72,8 @@ impl<T> TracksRestarts<T> for Coordinator<T> {
         )
     }
 
-    fn open_in(
+    /// The open transaction of a producer id, if it includes `partition`.
+    pub fn open_in(
         &self,
         producer_id: ProducerId,
         partition: TopicPartition,
@@ -107,12 +85,15 @@ impl<T> TracksRestarts<T> for Coordinator<T> {
         })
     }
 
-    fn refuse_commit(&mut self, id: &TransactionalId) {
+    /// Makes the commit of the ongoing transaction abort it, and fail with `NotInTransaction`, also when it is repeated at a later
+    /// coordinator. The producer's own abort is then a retry, so it can continue.
+    pub fn refuse_commit(&mut self, id: &TransactionalId) {
         let entry = self.entries.get_mut(id).expect("an open id never expires");
         entry.transaction.refused_commit = Some(entry.transaction.producer);
     }
 
-    fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
+    /// Aborts an ongoing transaction of which an operator aborts a part. Its producer is fenced as after a timeout.
+    pub fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
         let entry = self.entries.get_mut(id).expect("an open id never expires");
         let producer = entry.transaction.producer;
         entry.transaction.abort(Some(producer), time.wall);

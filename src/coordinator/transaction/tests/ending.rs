@@ -4,7 +4,7 @@ use super::stage::*;
 use crate::transaction::TransactionAnswer::Done;
 use crate::transaction::TransactionError::*;
 use crate::transaction::TransactionState::*;
-use crate::transaction::{PreparedTransaction, TracksRestarts, TransactionAnswer};
+use crate::transaction::{PreparedTransaction, TransactionAnswer};
 use corelog_base::model::TransactionFlow::{Classic, V2};
 use corelog_base::model::TransactionOutcome::{Abort, Commit};
 

@@ -10,7 +10,7 @@ use crate::coordinators::batches::VerifiedProducer;
 use crate::reply_group::ReplySlot;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_coordinator::group::{
-    CommitRequest, GroupError, GroupId, GroupRequest, LossReports, OffsetToCommit, RewindsOffsets,
+    CommitRequest, GroupError, GroupId, GroupRequest, LossReports, OffsetToCommit,
 };
 use corelog_io::executor;
 

@@ -6,7 +6,7 @@ use super::HostedGroups;
 use crate::command::GroupReply;
 use crate::reply_group::ReplySlot;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
-use corelog_coordinator::group::{GroupError, GroupRequest, RewindsOffsets};
+use corelog_coordinator::group::{GroupError, GroupRequest};
 
 impl HostedGroups {
     /// The partitions with a committed offset in an OffsetFetch `request`, whose current leaders have not been asked yet. Also notes

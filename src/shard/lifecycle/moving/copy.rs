@@ -17,7 +17,7 @@ use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::batch_check::BatchCheck;
 use corelog_storage::directory::future_directory::FutureDirectory;
-use corelog_storage::log::{History, Log, SegmentKey};
+use corelog_storage::log::{Log, SegmentKey};
 use corelog_writer::ThrottleClaim;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;

@@ -29,7 +29,6 @@ use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{PartitionRequest, RequestedChange};
 use corelog_partition::recovery::standing::has_writable_leader;
-use corelog_partition::replica::KeepsLossMarks;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
 use corelog_writer::log_dir::LogDir;

@@ -12,7 +12,7 @@ use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::DecompressionLimits;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_storage::log::{History, Log, ReadPlan, SegmentKey};
+use corelog_storage::log::{Log, ReadPlan, SegmentKey};
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
 use corelog_storage::reading::read_steps::ReadSteps;

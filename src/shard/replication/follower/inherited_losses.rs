@@ -16,7 +16,6 @@ use corelog_base::model::losses::Losses;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::executor;
 use corelog_metadata::{ClusterLevel, MetadataImage};
-use corelog_partition::replica::KeepsLossMarks;
 
 /// The most partitions that are asked for together. The others wait in the queue.
 const BATCH_MAX: usize = 256;

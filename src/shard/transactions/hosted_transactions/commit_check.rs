@@ -10,7 +10,7 @@ use super::{HostedTransactions, Slot};
 use crate::transaction_calls::commit_sync::knows_of_commit_syncs;
 
 use corelog_base::model::{TransactionOutcome, TransactionalId};
-use corelog_coordinator::transaction::{OngoingTransaction, TracksRestarts};
+use corelog_coordinator::transaction::OngoingTransaction;
 use corelog_coordinator::transaction::{Producer, TransactionError, TransactionRequest};
 use corelog_io::planted::Planted;
 use corelog_metadata::ClusterLevel;

@@ -16,7 +16,6 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::AcceptsCopies;
 
 /// How long a probe waits until the log is committed. It then gets REQUEST_TIMED_OUT.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@ use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
 use corelog_partition::recovery::standing;
-use corelog_partition::replica::{KeepsLossMarks, ProducerRefusal};
+use corelog_partition::replica::ProducerRefusal;
 use corelog_storage::producers::producer_state::ProducerBatch;
 
 impl Intake {

@@ -23,7 +23,6 @@ use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, T
 use corelog_base::record::{RecordBatchHeader, marker};
 use corelog_io::executor;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::AcceptsCopies;
 use corelog_partition::replica::ProducerRefusal;
 use corelog_partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 

@@ -6,38 +6,6 @@ use super::{JournalLoss, ScannedRing, StoredJournal, locked};
 use crate::recovery::recover::{Crash, LostEntries};
 use corelog_base::model::TopicPartition;
 
-/// Extends the released `StoredJournal` with what it tells about the end of the previous process.
-pub trait CrashEvidence {
-    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
-    fn note_power_loss(&self);
-
-    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
-    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool;
-
-    /// What the end of the previous process may have done to the log that `partition` had in this directory.
-    fn crash_of(&self, partition: TopicPartition) -> Crash;
-
-    /// Whether the next start could still apply entries or a synced end to `partition`. The synced
-    /// ends count also after a kill, when this start has not read them: a power loss may follow.
-    fn outlives_restart(&self, partition: TopicPartition) -> bool;
-
-    /// Drops the synced end that this start has read, because it belongs to a removed replica.
-    fn forget_synced_end(&self, partition: TopicPartition);
-
-    /// Whether the damaged file may have held entries of `partition` that are not in its segments.
-    fn may_affect(&self, loss: &JournalLoss, partition: TopicPartition) -> bool;
-
-    /// The most that `partition` has lost in any of the damaged files that may affect it. `None` if there is no such file.
-    fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries>;
-
-    /// Whether `partition` may have lost acknowledged records whose offsets are unknown, because a
-    /// whole file or its end is missing or outdated.
-    fn has_unbounded_loss(&self, partition: TopicPartition) -> bool;
-
-    /// Whether a file with entries of `partition` has lost acknowledged blocks, of any extent.
-    fn has_lost_blocks(&self, partition: TopicPartition) -> bool;
-}
-
 impl StoredJournal {
     /// Whether `partition` may have had entries in a file that is missing, or for which `has_lost` holds.
     fn is_affected(&self, partition: TopicPartition, has_lost: fn(&ScannedRing) -> bool) -> bool {
@@ -51,13 +19,15 @@ impl StoredJournal {
     }
 }
 
-impl CrashEvidence for StoredJournal {
-    fn may_affect(&self, loss: &JournalLoss, partition: TopicPartition) -> bool {
+impl StoredJournal {
+    /// Whether the damaged file may have held entries of `partition` that are not in its segments.
+    pub fn may_affect(&self, loss: &JournalLoss, partition: TopicPartition) -> bool {
         let shards = loss.ring.zip(self.shards.get(&partition));
         self.may_cover(partition) && shards.is_none_or(|((damaged, _), own)| damaged == *own)
     }
 
-    fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries> {
+    /// The most that `partition` has lost in any of the damaged files that may affect it. `None` if there is no such file.
+    pub fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries> {
         (self.losses.iter())
             .filter(|loss| self.may_affect(loss, partition))
             .map(|loss| self.lost_entries(partition, loss.ring.map(|(shard, _)| shard)))
@@ -68,21 +38,26 @@ impl CrashEvidence for StoredJournal {
             })
     }
 
-    fn has_unbounded_loss(&self, partition: TopicPartition) -> bool {
+    /// Whether `partition` may have lost acknowledged records whose offsets are unknown, because a
+    /// whole file or its end is missing or outdated.
+    pub fn has_unbounded_loss(&self, partition: TopicPartition) -> bool {
         self.is_affected(partition, ScannedRing::has_unbounded_loss)
     }
 
-    fn has_lost_blocks(&self, partition: TopicPartition) -> bool {
+    /// Whether a file with entries of `partition` has lost acknowledged blocks, of any extent.
+    pub fn has_lost_blocks(&self, partition: TopicPartition) -> bool {
         self.is_affected(partition, |file| {
             file.has_lost_blocks || file.has_unbounded_loss()
         })
     }
 
-    fn note_power_loss(&self) {
+    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
+    pub fn note_power_loss(&self) {
         self.is_power_loss_noted.store(true, Ordering::Relaxed);
     }
 
-    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
+    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
+    pub fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
         match self.crash_of(partition) {
             Crash::PowerLoss { .. } => true,
             Crash::Kill => false,
@@ -90,7 +65,8 @@ impl CrashEvidence for StoredJournal {
         }
     }
 
-    fn crash_of(&self, partition: TopicPartition) -> Crash {
+    /// What the end of the previous process may have done to the log that `partition` had in this directory.
+    pub fn crash_of(&self, partition: TopicPartition) -> Crash {
         match &self.synced_ends {
             _ if !self.may_cover(partition) => Crash::Unknown,
             Some(ends) => Crash::PowerLoss {
@@ -101,14 +77,17 @@ impl CrashEvidence for StoredJournal {
         }
     }
 
-    fn outlives_restart(&self, partition: TopicPartition) -> bool {
+    /// Whether the next start could still apply entries or a synced end to `partition`. The synced
+    /// ends count also after a kill, when this start has not read them: a power loss may follow.
+    pub fn outlives_restart(&self, partition: TopicPartition) -> bool {
         self.has_entries(partition)
             || self.ring_count > 0
                 && self.may_cover(partition)
                 && !self.are_synced_ends_void.load(Ordering::Relaxed)
     }
 
-    fn forget_synced_end(&self, partition: TopicPartition) {
+    /// Drops the synced end that this start has read, because it belongs to a removed replica.
+    pub fn forget_synced_end(&self, partition: TopicPartition) {
         if let Some(ends) = &self.synced_ends {
             locked(ends).remove(&partition);
         }

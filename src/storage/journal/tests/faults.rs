@@ -20,7 +20,7 @@ fn start(data: &Data, unopened: &[TopicPartition]) -> Result<(), JournalError> {
     }
     journal.hold_only(&unopened.iter().copied().collect())?;
     if journal.waiting_count() == 0 {
-        crate::released_names::prepare(data.path(), 1, RING_BYTES_MIN)?;
+        crate::shorthands::prepare(data.path(), 1, RING_BYTES_MIN)?;
     }
     Ok(())
 }
@@ -62,7 +62,7 @@ fn a_first_start_has_rings_only_with_the_guard_and_can_abandon_them_on_a_full_di
     for fault in FAULTS {
         planned::for_each_change(|at| {
             let data = Data::without_journal();
-            let prepare = || crate::released_names::prepare(data.path(), 2, RING_BYTES_MIN);
+            let prepare = || crate::shorthands::prepare(data.path(), 2, RING_BYTES_MIN);
             let (prepared, is_reached) = planned::with(at, fault, prepare);
             let what = format!("{fault:?} at change {at}");
             assert!(prepared.is_err() || data.is_guarded(), "{what}");

@@ -7,8 +7,8 @@ use super::*;
 use crate::appender::{Appender, Urgency};
 use crate::checkpoint::CHECKPOINT_FILE;
 use crate::recovery::recover::{Recovered, RecoveryError, RecoveryRules};
-use crate::released_names::{recover, recover_only_replica};
 use crate::set_aside;
+use crate::shorthands::{recover, recover_only_replica};
 use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, PartitionIndex, ProducerEpoch, ProducerId, Sequence,

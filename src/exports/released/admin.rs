@@ -1,3 +1,0 @@
-//! The released paths below `corelog::admin`.
-
-pub use corelog_admin::{AdminError, AdminServer, Phase, Readiness, set_commit};

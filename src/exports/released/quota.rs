@@ -1,3 +1,0 @@
-//! The released paths below `corelog::quota`.
-
-pub use corelog_metadata::quota::{Budget, Budgets, Direction, Rate, Windows};

@@ -67,7 +67,7 @@ const OF_CLUSTER: &[MetricDefinition<OfCluster>] = &[
 
 const OF_NODES: &[MetricDefinition<OfNode>] = &[
     ("corelog_node_voter", "1 if the node is a voter", |_, it| {
-        Some((it.seat == QuorumRole::Voter).into())
+        Some((it.role == QuorumRole::Voter).into())
     }),
     (
         "corelog_node_image_version",

@@ -51,7 +51,7 @@ pub(super) fn is_requested(query: &str) -> bool {
 fn check_now(view: &ClusterView) -> Result<(), Lag> {
     let (node, leader) = (view.node, controller(view).ok_or(Lag::NoController)?);
     let is_following = leader == node || view.progress(node).is_some_and(|own| own.is_following);
-    let has_quorum_role = match view.image.nodes().member(node).map(|member| member.seat) {
+    let has_quorum_role = match view.image.nodes().member(node).map(|member| member.role) {
         Some(QuorumRole::Voter) => is_following,
         Some(QuorumRole::Observer) => true,
         Some(QuorumRole::Learner) | None => false,

@@ -364,13 +364,13 @@ fn of_batch(invalid: &InvalidBatch) -> ResponseError {
         | InvalidBatch::UnknownMagic { .. }
         | InvalidBatch::Length { .. }
         | InvalidBatch::Crc { .. }
-        | InvalidBatch::Inflate(_)
+        | InvalidBatch::Decompress(_)
         | InvalidBatch::BytesBehindStream { .. } => ResponseError::CorruptMessage,
         InvalidBatch::Recompress(_) => ResponseError::UnknownServerError,
         InvalidBatch::TooLarge { .. }
         | InvalidBatch::TooLargeRecompressed { .. }
-        | InvalidBatch::InflatesTooLarge { .. }
-        | InvalidBatch::InflatingTakesTooMuch { .. } => ResponseError::MessageTooLarge,
+        | InvalidBatch::DecompressedTooLarge { .. }
+        | InvalidBatch::WindowTooLarge { .. } => ResponseError::MessageTooLarge,
         InvalidBatch::Codec(_) => ResponseError::UnsupportedCompressionType,
         InvalidBatch::Transactional => ResponseError::InvalidTxnState,
         InvalidBatch::Timestamp { .. } | InvalidBatch::LogAppendTimeFromClient => {

@@ -293,7 +293,9 @@ impl MemoryBudget {
                 fetch_session_bytes: fetch_sessions / shard_count,
                 group_bytes: groups / shard_count,
                 cleaner_key_bytes: cleaner_keys / shard_count,
-                inflate_window_bytes: decompression / shard_count / DECOMPRESS_WINDOWS_PER_SHARD,
+                decompression_window_bytes: decompression
+                    / shard_count
+                    / DECOMPRESS_WINDOWS_PER_SHARD,
             },
             connections: to_usize(connections) / demand.bytes_per_connection,
             is_plenty: is_cache_whole && beside_cache >= wanted_above,

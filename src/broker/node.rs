@@ -169,7 +169,7 @@ impl JoiningNode {
                 .collect(),
             shard_count: u16::try_from(bound.len()).expect("cores are bounded"),
             // Releases up to 0.3.0 stored the boot id alone.
-            ending: (state.life.ending(boot_id)).min(state.life.ending(boot::id())),
+            ending: (state.lifecycle.ending(boot_id)).min(state.lifecycle.ending(boot::id())),
             is_fenced: true,
         });
         let bound = parts

@@ -308,18 +308,18 @@ async fn withdraw(
                 from,
                 broker_epoch: image.nodes().broker(from)?.epoch,
                 leader_epoch: state.leader_epoch,
-                wish: RequestedChange::Withdraw(loss),
+                change: RequestedChange::Withdraw(loss),
             })
         };
-        let petitions: Vec<_> = doubtful.iter().filter_map(withdrawal).collect();
-        if petitions.is_empty() {
+        let requests: Vec<_> = doubtful.iter().filter_map(withdrawal).collect();
+        if requests.is_empty() {
             return image;
         }
         let (sender, replied) = answer();
         controller.update(|it, now| {
             it.submit(
-                ControllerCommand::Petitions {
-                    petitions,
+                ControllerCommand::AlterPartitions {
+                    requests,
                     reply: Box::new(|()| sender.send(())),
                 },
                 now,
@@ -341,7 +341,9 @@ async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &B
         let mut transfers = Vec::new();
         for shard in shards.iter() {
             let (reply, answer) = ReplyTo::outside();
-            shard.send(Message::Command(Command::HandOver(reply))).await;
+            shard
+                .send(Message::Command(Command::TransferLeadership(reply)))
+                .await;
             transfers.push(answer);
         }
         for answer in transfers {
@@ -391,8 +393,8 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
 }
 
 /// Records the node's lifecycle state (recovering, running or stopped) in its metadata log. Completes when that is synced, or the sync has failed.
-async fn mark(controller: &ControllerExecutor, life: LifecycleState) {
-    controller.update(|it, _| it.set_lifecycle_state(life));
+async fn mark(controller: &ControllerExecutor, lifecycle: LifecycleState) {
+    controller.update(|it, _| it.set_lifecycle_state(lifecycle));
     controller
         .until(|it, _| it.is_lifecycle_state_settled())
         .await;

@@ -60,8 +60,8 @@ pub enum ControllerCommand {
     },
     /// Partition changes that this broker's replicas request, like Kafka's AlterPartition, with at most one per partition. The reply
     /// carries no result: it only tells the replicas to check the metadata again.
-    Petitions {
-        petitions: Vec<PartitionRequest>,
+    AlterPartitions {
+        requests: Vec<PartitionRequest>,
         reply: Reply<()>,
     },
     /// Tiered storage requests: record a partition's new manifest (list of remote segments), or that a topic's deletion from the remote store
@@ -144,7 +144,7 @@ impl ControllerCommand {
             Self::ElectLeaders { .. }
             | Self::RestoreTopic { .. }
             | Self::Reassign { .. }
-            | Self::Petitions { .. }
+            | Self::AlterPartitions { .. }
             | Self::ChangeRemoteLogs { .. }
             | Self::UpdateStoreIdentity { .. }
             | Self::ReportLogDirs { .. }
@@ -175,7 +175,7 @@ impl ControllerCommand {
                 reassignments,
                 reply,
             } => reply(vec![Err(why.into()); reassignments.len()]),
-            Self::Petitions { reply, .. } | Self::ChangeRemoteLogs { reply, .. } => reply(()),
+            Self::AlterPartitions { reply, .. } | Self::ChangeRemoteLogs { reply, .. } => reply(()),
             Self::UpdateStoreIdentity { reply, .. } => reply(None),
             Self::ReportLogDirs { reply, .. } => reply(Err(why)),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),

@@ -233,10 +233,10 @@ impl Leadership {
         }
         let mut learners = nodes
             .members()
-            .filter(|it| it.seat == QuorumRole::Learner && it.may_vote);
+            .filter(|it| it.role == QuorumRole::Learner && it.may_vote);
         let caught_up = learners.find(|it| progress_of(it, quorum, contacts, now).is_following);
         let promoted = caught_up.map(|it| Member {
-            seat: QuorumRole::Voter,
+            role: QuorumRole::Voter,
             ..it.clone()
         });
         let mut reachable = contacts
@@ -300,14 +300,14 @@ pub(super) fn member_for(new: &Identity, nodes: &Nodes) -> Result<Member, Refusa
         return Err(refusal_of(new, nodes.level()));
     }
     let member = new.as_member(match nodes.member(new.node) {
-        Some(known) if known.directory == new.directory => known.seat,
+        Some(known) if known.directory == new.directory => known.role,
         Some(known) if known.address != new.address => {
             return Err(Refusal::NodeIdInUse {
                 node: known.node,
                 address: known.address.clone(),
             });
         }
-        Some(known) if known.seat != QuorumRole::Observer => QuorumRole::Learner,
+        Some(known) if known.role != QuorumRole::Observer => QuorumRole::Learner,
         Some(_) | None => QuorumRole::Observer,
     });
     nodes

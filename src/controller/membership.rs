@@ -125,9 +125,9 @@ impl Membership {
         Some((self.leadership.as_mut()?.healer(), self.basis.image.nodes()))
     }
 
-    pub fn set_lifecycle_state(&mut self, life: LifecycleState, epoch: BrokerEpoch) {
+    pub fn set_lifecycle_state(&mut self, lifecycle: LifecycleState, epoch: BrokerEpoch) {
         let state = self.quorum.state_mut();
-        (state.life, state.epoch) = (life, epoch);
+        (state.lifecycle, state.epoch) = (lifecycle, epoch);
     }
 
     /// If this node is the active controller, lets the other voters elect a successor.
@@ -457,7 +457,7 @@ fn log_changes(before: &Nodes, after: &Nodes) {
         .members()
         .filter(|it| before.member(it.node) != Some(it))
     {
-        tracing::info!(seat = it.seat.name(), directory = %it.directory, address = %it.address, "node {} joined the cluster", it.node);
+        tracing::info!(seat = it.role.name(), directory = %it.directory, address = %it.address, "node {} joined the cluster", it.node);
     }
     for node in after.brokers().map(|broker| broker.node) {
         match (before.fault(node), after.fault(node)) {

@@ -79,8 +79,8 @@ impl Requests {
                 self.planner
                     .conclude(command, basis, &Ok(basis.image.clone())),
             );
-        } else if let ControllerCommand::Petitions { petitions, reply } = command {
-            self.push_partition_requests(petitions, reply, now);
+        } else if let ControllerCommand::AlterPartitions { requests, reply } = command {
+            self.push_partition_requests(requests, reply, now);
         } else if let ControllerCommand::ChangeRemoteLogs { requests, reply } = command {
             self.push_remote_requests(requests, reply, now);
         } else {
@@ -97,17 +97,17 @@ impl Requests {
         now: Monotonic,
     ) {
         let place = usize::from(!matches!(self.step, Step::New));
-        if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
+        if let Some((ControllerCommand::AlterPartitions { requests, reply }, _)) =
             self.queue.get_mut(place)
         {
-            petitions.append(&mut more);
+            requests.append(&mut more);
             add_reply(reply, also);
         } else {
             self.queue.insert(
                 place,
                 (
-                    ControllerCommand::Petitions {
-                        petitions: more,
+                    ControllerCommand::AlterPartitions {
+                        requests: more,
                         reply: also,
                     },
                     now,
@@ -178,7 +178,7 @@ impl Requests {
                 Step::New
                     if matches!(
                         command,
-                        ControllerCommand::Petitions { .. }
+                        ControllerCommand::AlterPartitions { .. }
                             | ControllerCommand::ChangeRemoteLogs { .. }
                     ) =>
                 {

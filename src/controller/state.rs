@@ -151,11 +151,11 @@ impl Controller {
     }
 
     /// Sets the broker's lifecycle state. `is_lifecycle_state_settled` returns true once the save has succeeded or failed.
-    pub fn set_lifecycle_state(&mut self, life: LifecycleState) {
+    pub fn set_lifecycle_state(&mut self, lifecycle: LifecycleState) {
         if let Stage::Member(membership) = &mut self.stage
             && let Some(epoch) = self.me.epoch
         {
-            membership.set_lifecycle_state(life, epoch);
+            membership.set_lifecycle_state(lifecycle, epoch);
         }
     }
 

@@ -383,7 +383,7 @@ impl MetadataImage {
                 *self.partition_mut(*topic_id, *index)? = partition.as_ref().into();
                 Ok(())
             }
-            MetadataRecord::CopiesSet {
+            MetadataRecord::ReplicasSet {
                 topic_id,
                 index,
                 copies,

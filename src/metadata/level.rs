@@ -41,15 +41,7 @@ impl ClusterLevel {
     /// The cluster level's feature name in ApiVersions and UpdateFeatures. Kafka has no such feature, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
-    /// The levels of release 0.2.0. [`Self::all`] also has the later ones.
-    pub const ALL: [Self; 5] = [
-        Self::Replication,
-        Self::Reassignment,
-        Self::Security,
-        Self::DiskFaults,
-        Self::Tiering,
-    ];
-    pub const OLDEST: Self = Self::ALL[0];
+    pub const OLDEST: Self = Self::Replication;
     pub const NEWEST: Self = Self::SafeDefaults;
 
     /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
@@ -57,13 +49,19 @@ impl ClusterLevel {
 
     /// All cluster levels, oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
-        Self::ALL.into_iter().chain([
+        [
+            Self::Replication,
+            Self::Reassignment,
+            Self::Security,
+            Self::DiskFaults,
+            Self::Tiering,
             Self::StoreIdentity,
             Self::LossReports,
             Self::Mirroring,
             Self::RisingBounds,
             Self::SafeDefaults,
-        ])
+        ]
+        .into_iter()
     }
 
     /// Returns `None` if this release does not know the level.

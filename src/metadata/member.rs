@@ -50,7 +50,7 @@ pub struct Member {
     /// Whether `process.roles` includes `controller`.
     pub may_vote: bool,
     /// The node's role in the Raft quorum.
-    pub seat: QuorumRole,
+    pub role: QuorumRole,
 }
 
 /// A node's role in the Raft quorum.

@@ -76,7 +76,7 @@ impl Nodes {
                     node,
                     directory: broker.directory,
                     address: broker.listeners[0].1.clone(),
-                    seat: QuorumRole::Voter,
+                    role: QuorumRole::Voter,
                     may_vote: true,
                 },
             );
@@ -108,7 +108,7 @@ impl Nodes {
     }
 
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members().filter(|it| it.seat == QuorumRole::Voter)
+        self.members().filter(|it| it.role == QuorumRole::Voter)
     }
 
     pub fn broker(&self, node: NodeId) -> Option<&Registration> {

@@ -14,7 +14,7 @@ pub struct PartitionRequest {
     pub broker_epoch: BrokerEpoch,
     pub leader_epoch: LeaderEpoch,
     /// The requested change.
-    pub wish: RequestedChange,
+    pub change: RequestedChange,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum RequestedChange {
     RaiseStart(Offset),
     /// From the leader, which has stopped accepting batches: transfer leadership to this replica. A new leader epoch starts in any case, with
     /// the same leader if that replica has left the ISR.
-    HandOver(NodeId),
+    TransferLeadership(NodeId),
     /// From the leader: cancel the leadership transfer that an election has requested, because the successor's disk is full. The leader and its
     /// epoch stay the same.
     DeclineSuccessor,
@@ -37,7 +37,7 @@ pub enum RequestedChange {
     },
     /// From any replica, while the partition has no leader or one that may have lost records in a crash: the replica's log end, for the election.
     /// From a leader whose log ends below the log start offset or the compacted end: start that election.
-    Stand(LogEnd),
+    ReportLogEnd(LogEnd),
     /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From a leader that is
     /// read-only because it may have lost records in a crash: stop waiting for a second replica to compare logs with.
     ElectUnclean,
@@ -76,7 +76,7 @@ impl PartitionRequest {
             .filter(|it| it.epoch == self.broker_epoch && before.replicas.contains(&from))?;
         if broker.is_fenced {
             // A fenced broker may only report records that its log recovery found to be lost. That report is valid in any leader epoch.
-            let RequestedChange::Withdraw(loss) = self.wish else {
+            let RequestedChange::Withdraw(loss) = self.change else {
                 return None;
             };
             return before.counts_on(from, loss).then(|| {
@@ -93,7 +93,7 @@ impl PartitionRequest {
         }
         let (is_vacant, is_waiting) = (before.leader.is_none(), before.has_unverified_leader());
         let leads = before.leader == Some(from) && !is_waiting;
-        Some(match self.wish {
+        Some(match self.change {
             RequestedChange::ChangeIsr(ref change)
                 if leads && change.partition_epoch == before.partition_epoch =>
             {
@@ -103,7 +103,7 @@ impl PartitionRequest {
             RequestedChange::RaiseCompactedEnd(to) if leads => {
                 before.with_compacted_end(to, nodes.level())?
             }
-            RequestedChange::HandOver(to) if leads => before
+            RequestedChange::TransferLeadership(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
             RequestedChange::DeclineSuccessor if leads && before.successor.is_some() => {
                 before.changed(|it| it.successor = None)
@@ -117,12 +117,14 @@ impl PartitionRequest {
             {
                 before.changed(|it| it.complete_reassignment(nodes))
             }
-            RequestedChange::Stand(end) if is_vacant || is_waiting => before.changed(|it| {
+            RequestedChange::ReportLogEnd(end) if is_vacant || is_waiting => before.changed(|it| {
                 it.candidates.retain(|it| it.node != from);
                 it.candidates.push(Candidate { node: from, end });
                 it.elect(nodes, |_| 0);
             }),
-            RequestedChange::Stand(end) if leads && is_too_short_to_lead(before, end.offset) => {
+            RequestedChange::ReportLogEnd(end)
+                if leads && is_too_short_to_lead(before, end.offset) =>
+            {
                 before.after_withdrawal(from, Loss::Something, nodes)
             }
             RequestedChange::ElectUnclean if is_vacant => {
@@ -174,7 +176,11 @@ mod tests {
 
     const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    fn partition_request(from: i32, state: &Partition, wish: RequestedChange) -> PartitionRequest {
+    fn partition_request(
+        from: i32,
+        state: &Partition,
+        change: RequestedChange,
+    ) -> PartitionRequest {
         PartitionRequest {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
@@ -183,12 +189,12 @@ mod tests {
             from: NodeId(from),
             broker_epoch: BrokerEpoch(1),
             leader_epoch: state.leader_epoch,
-            wish,
+            change,
         }
     }
 
-    fn after(from: i32, state: &Partition, wish: RequestedChange) -> Option<Partition> {
-        partition_request(from, state, wish).grant(state, &Nodes::example())
+    fn after(from: i32, state: &Partition, change: RequestedChange) -> Option<Partition> {
+        partition_request(from, state, change).grant(state, &Nodes::example())
     }
 
     fn change(
@@ -255,7 +261,7 @@ mod tests {
             state = after(
                 node,
                 &state,
-                RequestedChange::Stand(LogEnd {
+                RequestedChange::ReportLogEnd(LogEnd {
                     epoch: LeaderEpoch(epoch),
                     offset: Offset(offset),
                 }),
@@ -299,7 +305,7 @@ mod tests {
             epoch: LeaderEpoch::FIRST,
             offset: Offset(5),
         };
-        let state = after(2, &state, RequestedChange::Stand(end)).unwrap();
+        let state = after(2, &state, RequestedChange::ReportLogEnd(end)).unwrap();
         assert_eq!(state.leader, None);
         assert_eq!(
             after(3, &state, RequestedChange::Forfeit).unwrap().leader,
@@ -318,7 +324,7 @@ mod tests {
                     epoch: LeaderEpoch::UNKNOWN,
                     offset: Offset(offset),
                 };
-                partition_request(node, &state, RequestedChange::Stand(end))
+                partition_request(node, &state, RequestedChange::ReportLogEnd(end))
                     .grant(&state, nodes)
                     .unwrap()
             };
@@ -342,7 +348,7 @@ mod tests {
                 epoch: LeaderEpoch::FIRST,
                 offset: Offset(offset),
             };
-            state = after(node, &state, RequestedChange::Stand(end)).unwrap();
+            state = after(node, &state, RequestedChange::ReportLogEnd(end)).unwrap();
             assert_eq!(state.leader, None);
         }
         assert_eq!(

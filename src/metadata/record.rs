@@ -64,7 +64,7 @@ pub enum MetadataRecord {
         partition: Box<PartitionRecord>,
     },
     /// Sets the fields that only a partition with several replicas uses. `PartitionChanged` resets these fields. Since layout version 3.
-    CopiesSet {
+    ReplicasSet {
         topic_id: u128,
         index: i32,
         copies: Box<ReplicationRecord>,
@@ -181,7 +181,7 @@ impl MetadataRecord {
             Self::PartitionChanged { .. } => 2,
             Self::Node(record) if matches!(**record, NodeRecord::FaultChanged { .. }) => 6,
             Self::Node(record) if matches!(**record, NodeRecord::LogDirsReported(_)) => 8,
-            Self::CopiesSet { .. } | Self::Node(_) => 3,
+            Self::ReplicasSet { .. } | Self::Node(_) => 3,
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,
             Self::VerificationSet { .. } | Self::BoundsSet { .. } => 6,
@@ -260,7 +260,7 @@ impl MetadataRecord {
             successor: partition.successor,
             log_start: partition.log_start,
         };
-        (copies != ReplicationRecord::default()).then(|| Self::CopiesSet {
+        (copies != ReplicationRecord::default()).then(|| Self::ReplicasSet {
             topic_id: id.topic.0.as_u128(),
             index: id.partition.0,
             copies: Box::new(copies),

@@ -54,7 +54,7 @@ enum IsrStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId {
     /// The follower's broker epoch.
-    pub life: BrokerEpoch,
+    pub broker_epoch: BrokerEpoch,
     pub number: u64,
 }
 
@@ -296,7 +296,7 @@ impl Followers {
             let lag = now.since(it.caught_up_at);
             let broker_epoch = it
                 .subscription
-                .map(|id| id.life)
+                .map(|id| id.broker_epoch)
                 .filter(|epoch| it.is_subscribed && nodes.serving_epoch(it.node) == Some(*epoch));
             it.is_near = broker_epoch.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
             match (it.status, broker_epoch) {
@@ -432,7 +432,7 @@ mod tests {
 
     fn subscription(number: u64) -> SubscriptionId {
         SubscriptionId {
-            life: BrokerEpoch(1),
+            broker_epoch: BrokerEpoch(1),
             number,
         }
     }

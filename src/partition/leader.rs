@@ -133,10 +133,10 @@ impl<A> Leader<A> {
         })
     }
 
-    pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {
+    pub(super) fn wait_for_ack(&mut self, acks: Acks, ack_at: Offset, token: A) {
         match acks {
-            Acks::Leader => self.acks_of_leader.push(confirm_at, token),
-            Acks::All => self.acks_of_all.push(confirm_at, token),
+            Acks::Leader => self.acks_of_leader.push(ack_at, token),
+            Acks::All => self.acks_of_all.push(ack_at, token),
         }
     }
 

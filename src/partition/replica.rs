@@ -83,23 +83,23 @@ pub struct NotLeader;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The batch is in the log: it was just appended, or it duplicates an earlier batch. It may be acknowledged once the replicas that
-    /// `acks` requires have the log up to `confirm_at`.
+    /// `acks` requires have the log up to `ack_at`.
     InLog {
         base_offset: Offset,
         log_append_time: Option<TimestampMs>,
-        confirm_at: Offset,
+        ack_at: Offset,
     },
     /// The log cannot accept the batch yet, and `Admission` says what to wait for. Nothing has changed.
     NotNow(Admission),
     /// The replica is not the leader. Nothing has changed.
     NotLeader,
     /// A leadership transfer is in progress, so the leader accepts no batch. Nothing has changed.
-    HandingOver,
+    TransferringLeadership,
     /// The producer state rejects the batch. Clients treat DUPLICATE_SEQUENCE_NUMBER as success, so that error may be sent only once the
-    /// log can be acknowledged up to `confirm_at`. For the other errors, `confirm_at` is 0.
+    /// log can be acknowledged up to `ack_at`. For the other errors, `ack_at` is 0.
     Refused {
         why: ProducerRefusal,
-        confirm_at: Offset,
+        ack_at: Offset,
     },
 }
 
@@ -396,19 +396,19 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Ok(())
     }
 
-    /// Queues `token` until the replicas that `acks` requires have the log up to `confirm_at`. Returns the token at once if they already
+    /// Queues `token` until the replicas that `acks` requires have the log up to `ack_at`. Returns the token at once if they already
     /// do. Otherwise panics unless this replica is the leader.
-    pub fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) -> Option<A> {
+    pub fn wait_for_ack(&mut self, acks: Acks, ack_at: Offset, token: A) -> Option<A> {
         let reached = match acks {
             Acks::Leader => self.durable_end(),
             Acks::All => self.high_watermark(),
         };
-        if confirm_at <= reached {
+        if ack_at <= reached {
             return Some(token);
         }
         self.leader_mut()
             .expect("only a leader checks a produced batch")
-            .wait_for_ack(acks, confirm_at, token);
+            .wait_for_ack(acks, ack_at, token);
         self.assert_invariants();
         None
     }
@@ -430,7 +430,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             return Outcome::NotLeader;
         }
         if leader.holds_batches() {
-            return Outcome::HandingOver;
+            return Outcome::TransferringLeadership;
         }
         let header = batch.header();
         if kind
@@ -444,7 +444,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         {
             return Outcome::Refused {
                 why,
-                confirm_at: Offset::ZERO,
+                ack_at: Offset::ZERO,
             };
         }
         let producer = ProducerBatch::of(header);
@@ -454,7 +454,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             if let Err(why) = first_batch {
                 return Outcome::Refused {
                     why,
-                    confirm_at: Offset::ZERO,
+                    ack_at: Offset::ZERO,
                 };
             }
             let given = producer.first_sequence;
@@ -468,20 +468,20 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                     return Outcome::InLog {
                         base_offset,
                         log_append_time: batch.valid().log_append_time().map(|_| timestamp),
-                        confirm_at: last_offset.plus(1),
+                        ack_at: last_offset.plus(1),
                     };
                 }
                 Verdict::DuplicateForgotten { before } => {
                     return Outcome::Refused {
                         why: ProducerRefusal::DuplicateForgotten(given),
-                        confirm_at: before,
+                        ack_at: before,
                     };
                 }
                 Verdict::OutOfOrder { expected } => {
                     let why = ProducerRefusal::OutOfOrder { given, expected };
                     return Outcome::Refused {
                         why,
-                        confirm_at: Offset::ZERO,
+                        ack_at: Offset::ZERO,
                     };
                 }
                 Verdict::Fenced { current } => {
@@ -491,7 +491,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                     };
                     return Outcome::Refused {
                         why,
-                        confirm_at: Offset::ZERO,
+                        ack_at: Offset::ZERO,
                     };
                 }
             }
@@ -519,7 +519,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Outcome::InLog {
             base_offset: appended.base_offset,
             log_append_time: batch.valid().log_append_time(),
-            confirm_at: appended.last_offset.plus(1),
+            ack_at: appended.last_offset.plus(1),
         }
     }
 

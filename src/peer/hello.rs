@@ -83,13 +83,13 @@ impl Identity {
         })
     }
 
-    pub fn as_member(&self, seat: QuorumRole) -> Member {
+    pub fn as_member(&self, role: QuorumRole) -> Member {
         Member {
             node: self.node,
             directory: self.directory,
             address: self.address.clone(),
             may_vote: self.may_vote,
-            seat,
+            role,
         }
     }
 
@@ -103,7 +103,7 @@ impl Identity {
 
     /// Whether `member`, a node's entry in the Raft quorum according to the metadata image, describes this process.
     pub fn is(&self, member: &Member) -> bool {
-        self.as_member(member.seat) == *member
+        self.as_member(member.role) == *member
     }
 }
 

@@ -119,7 +119,7 @@ pub enum FromFollower {
     /// Asks the leader to stream the partition's batches from this position. Replaces any earlier subscription to the partition.
     Subscribe(Position),
     /// A follower with a damaged log asks to copy this offset range again. It deletes the range only after the leader has read its own copy of it.
-    AskRefill(Span),
+    RequestRepair(Span),
     /// The follower's log is durable up to this offset.
     Acknowledge(Offset),
     Cancel,
@@ -152,11 +152,11 @@ pub enum FromLeader {
         /// time, but unsplit runs of other partitions may come between its parts.
         run_bytes: u32,
         /// The batches are catch-up data, and must yield to clients that use the same network and disk.
-        makes_way: bool,
+        is_low_priority: bool,
         high_watermark: Offset,
     },
     /// The subscription has ended, and the follower must truncate.
-    Cut(Cut),
+    Truncate(Truncation),
 }
 
 /// Whether the follower must tell the leader, with a receipt, that it has read this message from the socket. True for catch-up data and probes.
@@ -165,7 +165,7 @@ pub fn wants_receipt(delivery: &Delivery) -> bool {
         matches!(
             it,
             FromLeader::Batches {
-                makes_way: true,
+                is_low_priority: true,
                 ..
             }
         )
@@ -174,13 +174,13 @@ pub fn wants_receipt(delivery: &Delivery) -> bool {
 
 /// How a follower must truncate its log before it subscribes again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum Cut {
+pub enum Truncation {
     /// The leader's last epoch that is not after the follower's last epoch, and its end offset in the leader's log (KIP-279).
     Diverged(LogEnd),
     /// The follower's log ends before the leader's log starts, or cannot be matched to it. The follower discards its log and restarts at this offset.
     StartOver(Offset),
     /// For a repair: the leader can restore the follower's records from this offset on, so the follower truncates to it.
-    Refill(Offset),
+    Repair(Offset),
     /// Like `StartOver`, but the remote store has the records below this offset, so the follower rebuilds its log state from the store. Needs
     /// `ClusterLevel::Tiering`.
     Evicted(Offset),

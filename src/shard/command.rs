@@ -79,7 +79,7 @@ pub enum Command {
     /// Applies the leader and follower roles of a newer metadata image now, before the full update for that image. The shard replies at once.
     PreviewMetadata(Arc<MetadataImage>, ReplyTo<()>),
     /// Controlled shutdown: transfers leadership to other brokers. The shard replies when the transfers are done or have timed out.
-    HandOver(ReplyTo<()>),
+    TransferLeadership(ReplyTo<()>),
     /// Flushes and checkpoints all partitions. Nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
     /// Lets a fetch session watch partitions for their next change. Unlike `Watch`, this needs no reply, because a read of them follows.

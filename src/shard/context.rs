@@ -222,13 +222,14 @@ impl ShardContext {
 
     /// The limits for decompressing one batch on this shard.
     pub(super) fn decompression_limits(&self) -> DecompressionLimits {
-        DecompressionLimits::holding(self.memory.inflate_window_bytes)
+        DecompressionLimits::holding(self.memory.decompression_window_bytes)
     }
 
     /// The decompression limits with the memory of all shards combined. `None` if they are no larger than this shard's own limits.
     pub(super) fn large_decompression_limits(&self) -> Option<DecompressionLimits> {
-        let bounds =
-            DecompressionLimits::holding(self.of_all_shards(self.memory.inflate_window_bytes));
+        let bounds = DecompressionLimits::holding(
+            self.of_all_shards(self.memory.decompression_window_bytes),
+        );
         (bounds != self.decompression_limits()).then_some(bounds)
     }
 

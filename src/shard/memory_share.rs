@@ -40,7 +40,7 @@ pub struct MemoryShare {
     pub group_bytes: usize,
     /// The memory for decompressing one batch (`DecompressionLimits`). A produced batch that needs more waits for the larger decompression
     /// memory that all shards share, or is rejected.
-    pub inflate_window_bytes: usize,
+    pub decompression_window_bytes: usize,
     /// The keys of the log that is being compacted. A log with more keys takes several passes.
     pub cleaner_key_bytes: usize,
 }

@@ -307,7 +307,7 @@ impl Shard {
                 })
                 .detach();
             }
-            Command::HandOver(reply) => {
+            Command::TransferLeadership(reply) => {
                 let parts = parts.clone();
                 executor::spawn_local(async move {
                     parts.review.transfers().transfer_all_for_shutdown().await;

@@ -142,7 +142,7 @@ impl TestShard {
                 reply_bytes: plenty,
                 fetch_session_bytes: plenty,
                 group_bytes: plenty,
-                inflate_window_bytes: plenty,
+                decompression_window_bytes: plenty,
                 cleaner_key_bytes: plenty,
             },
             open_files_max: 32,
@@ -429,13 +429,13 @@ pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
 }
 
 /// The partition's state after the controller has granted or rejected the leader's requested change.
-pub fn granted(id: TopicPartition, state: Partition, wish: RequestedChange) -> Partition {
+pub fn granted(id: TopicPartition, state: Partition, change: RequestedChange) -> Partition {
     let request = PartitionRequest {
         partition: id,
         from: TestShard::NODE,
         broker_epoch: BrokerEpoch(1),
         leader_epoch: state.leader_epoch,
-        wish,
+        change,
     };
     request.grant(&state, &Nodes::example()).unwrap_or(state)
 }

@@ -172,7 +172,7 @@ fn partition_directory() -> tempfile::TempDir {
 
 /// Asserts that recovery found every record from `log_start` on, and that the derived state matches the records.
 fn assert_whole(recovered: &Recovered, dir: &Path, log_start: i64, what: &str) {
-    assert_eq!(recovered.cuts, [], "{what}");
+    assert_eq!(recovered.truncations, [], "{what}");
     assert_eq!(recovered.damaged, [], "{what}");
     assert_eq!(recovered.log_start_offset, Offset(log_start), "{what}");
     assert_eq!(recovered.log_end_offset, Offset(END), "{what}");
@@ -323,7 +323,7 @@ fn an_interrupted_recovery_can_be_repeated_and_needs_no_disk_space() {
         let start = |dir: &Path| {
             let recovered = recover(dir, partition(), &RULES).map_err(as_text)?;
             assert_eq!(recovered.log_end_offset, Offset(END));
-            assert_eq!(recovered.cuts, []);
+            assert_eq!(recovered.truncations, []);
             Ok(())
         };
         sweep(0, prepare, |fault| fault != Fault::DiskFull, start);
@@ -404,7 +404,10 @@ fn a_recovery_point_beyond_the_log_end_is_lowered_even_on_a_full_disk() {
     assert_eq!(stored.recovery_point.offset, Offset(70));
     assert_eq!(recovered.recovery_point.offset, Offset(70));
     let again = recover(dir.path(), partition(), &RULES).unwrap();
-    assert_eq!((again.log_end_offset, again.cuts), (Offset(70), vec![]));
+    assert_eq!(
+        (again.log_end_offset, again.truncations),
+        (Offset(70), vec![])
+    );
 }
 
 #[test]
@@ -483,7 +486,7 @@ fn an_interrupted_truncation_leaves_a_prefix_and_can_be_repeated() {
             let (result, has_met) = planned::with(at, fault, || truncate(dir.path()));
             let what = format!("{fault:?} at change {at}: {result:?}");
             let recovered = recover(dir.path(), partition(), &RULES).unwrap();
-            assert_eq!(recovered.cuts, [], "{what}");
+            assert_eq!(recovered.truncations, [], "{what}");
             assert!(recovered.log_end_offset >= Offset(50), "{what}");
             assert!(whole.starts_with(&log_of(dir.path(), &recovered)), "{what}");
             for sealed in &recovered.sealed {
@@ -493,7 +496,7 @@ fn an_interrupted_truncation_leaves_a_prefix_and_can_be_repeated() {
             assert_eq!(truncate(dir.path()).unwrap(), Offset(50), "{what}");
             for _ in 0..2 {
                 let recovered = recover(dir.path(), partition(), &RULES).unwrap();
-                assert_eq!(recovered.cuts, [], "{what}");
+                assert_eq!(recovered.truncations, [], "{what}");
                 assert_eq!(recovered.log_end_offset, Offset(50), "{what}");
                 assert_eq!(recovered.active.base_offset, Offset(30), "{what}");
                 let state = state_at(50, None);

@@ -15,7 +15,7 @@ pub struct ReplicatedRun {
     /// The remaining bytes, in the aligned buffers (chunks) into which they were received. The log takes these over, usually without a copy.
     pub chunks: Vec<OpenChunk>,
     /// Whether these batches are catch-up data, whose disk writes must yield to other writes on the same disk.
-    pub makes_way: bool,
+    pub is_low_priority: bool,
 }
 
 impl ReplicatedRun {

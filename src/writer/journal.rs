@@ -289,7 +289,7 @@ impl Journal {
         let activity = self.context.disk_activity();
         while let Err(error) = activity.write(self.file.write(chunk, position)).await {
             match error.shortage() {
-                _ if Planted::FailedWriteConfirmed.is_here() => break,
+                _ if Planted::FailedWriteAcknowledged.is_here() => break,
                 Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
                     self.context.metrics().count(Counter::ShortageRetries, 1);
                     executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;

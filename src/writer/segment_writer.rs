@@ -84,7 +84,7 @@ impl SegmentWriter {
         let result = loop {
             let error = match self.try_write(partition, write).await {
                 Ok(()) => break Ok(()),
-                Err(_) if Planted::FailedWriteConfirmed.is_here() => break Ok(()),
+                Err(_) if Planted::FailedWriteAcknowledged.is_here() => break Ok(()),
                 Err(error) => error,
             };
             let is_retriable = match error.shortage() {

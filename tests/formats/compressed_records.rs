@@ -161,7 +161,10 @@ fn noise_and_trailing_bytes_after_the_compressed_data_are_corrupt() {
     for codec in CODECS {
         let noise: Vec<u8> = (0..200u8).map(|n| n.wrapping_mul(151) ^ 0xee).collect();
         let inflate = refused(&batch_of(codec, 1, &noise));
-        assert!(matches!(inflate, InvalidBatch::Inflate(_)), "{inflate:?}");
+        assert!(
+            matches!(inflate, InvalidBatch::Decompress(_)),
+            "{inflate:?}"
+        );
         let good = codec.compress(&RECORD).unwrap();
         for more in [
             &[0][..],
@@ -172,7 +175,7 @@ fn noise_and_trailing_bytes_after_the_compressed_data_are_corrupt() {
             assert!(
                 matches!(
                     refused,
-                    InvalidBatch::Inflate(DecompressError::Corrupt { .. })
+                    InvalidBatch::Decompress(DecompressError::Corrupt { .. })
                         | InvalidBatch::BytesBehindStream { .. }
                 ),
                 "{codec:?} {more:?}: {refused:?}"

@@ -29,8 +29,8 @@ fn a_record_that_decompresses_beyond_the_limit_is_too_large() {
     // One record that alone exceeds the limit for a decompressed batch.
     let value = vec![0; DECOMPRESSED_BATCH_BYTES_MAX];
     let plain = record(&[&[0, 0, 0, 1], &varint(value.len()), &value, &[0]]);
-    let too_large = InvalidBatch::InflatesTooLarge {
-        inflated_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
+    let too_large = InvalidBatch::DecompressedTooLarge {
+        decompressed_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
     let bare_snappy = snap::raw::Encoder::new().compress_vec(&plain).unwrap();
     for (codec, bytes) in [
@@ -69,7 +69,7 @@ fn a_batch_that_needs_too_much_memory_to_decompress_is_refused_and_smaller_batch
         record(&[&[0, 0, 0, 1], &varint(value.len()), &value, &[0]])
     };
     let (small, large) = (plain(900_000), plain(1_200_000));
-    let too_much = Err(InvalidBatch::InflatingTakesTooMuch {
+    let too_much = Err(InvalidBatch::WindowTooLarge {
         window_bytes_max: 1 << 20,
     });
     for (codec, bytes) in [
@@ -99,7 +99,10 @@ fn a_zstd_frame_that_asks_for_a_huge_window_is_corrupt() {
     // No single segment, no content size, no checksum; then 1 << (10 + 21) for the window; an empty last block.
     let frame = [&magic[..], &[0, 21 << 3], &[1, 0, 0]].concat();
     let refused = refused(&batch_of(Codec::Zstd, 1, &frame));
-    assert!(matches!(refused, InvalidBatch::Inflate(_)), "{refused:?}");
+    assert!(
+        matches!(refused, InvalidBatch::Decompress(_)),
+        "{refused:?}"
+    );
 }
 
 #[test]
@@ -166,7 +169,10 @@ fn a_batch_of_many_empty_parts_is_corrupt() {
         assert!(few.is_ok(), "{codec:?}: {few:?}");
         let many = refused(&with_empty(50_000));
         assert!(
-            matches!(many, InvalidBatch::Inflate(DecompressError::Corrupt { .. })),
+            matches!(
+                many,
+                InvalidBatch::Decompress(DecompressError::Corrupt { .. })
+            ),
             "{codec:?}: {many:?}"
         );
     }
@@ -216,7 +222,7 @@ fn assert_corrupt(codec: Codec, record_count: i32, stream: &[u8]) {
     assert!(
         matches!(
             refused,
-            InvalidBatch::Inflate(DecompressError::Corrupt { .. })
+            InvalidBatch::Decompress(DecompressError::Corrupt { .. })
         ),
         "{codec:?}: {refused:?}"
     );

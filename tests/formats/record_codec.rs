@@ -232,7 +232,7 @@ fn decompression_stops_at_the_limit_and_not_before() {
         assert_eq!(count(decompressed_bytes), Ok(true), "{codec:?}");
         let too_large = DecompressError::TooLarge {
             codec,
-            inflated_bytes_max: decompressed_bytes - 1,
+            decompressed_bytes_max: decompressed_bytes - 1,
         };
         assert_eq!(
             count(decompressed_bytes - 1),
@@ -265,7 +265,7 @@ fn a_truncated_batch_is_reported_as_truncated() {
         let batch_length = (batch.len() - 12) as i32;
         batch[8..12].copy_from_slice(&batch_length.to_be_bytes());
         assert!(
-            matches!(read(&batch), Err(RecordsError::Inflate(_))),
+            matches!(read(&batch), Err(RecordsError::Decompress(_))),
             "{codec:?}"
         );
     }

@@ -482,7 +482,7 @@ fn compressed_garbage_is_refused_if_it_is_decompressed() {
         let garbage = patched(batch.clone(), RECORDS, &[0xee; 12]);
         let refused = validate(&garbage, &COMPACTED, NOW).unwrap_err();
         assert!(
-            matches!(refused, InvalidBatch::Inflate(_)),
+            matches!(refused, InvalidBatch::Decompress(_)),
             "{codec:?}: {refused:?}"
         );
     }
@@ -495,8 +495,8 @@ fn a_batch_that_decompresses_beyond_the_limit_is_too_large() {
         .codec(Codec::Zstd)
         .record(TimestampMs(1000), Some(b"k"), Some(&value))
         .build();
-    let too_large = InvalidBatch::InflatesTooLarge {
-        inflated_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
+    let too_large = InvalidBatch::DecompressedTooLarge {
+        decompressed_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
     assert_eq!(validate(&batch, &RULES, NOW), Err(too_large));
 }

@@ -51,7 +51,7 @@ const MEMORY: MemoryShare = MemoryShare {
     reply_bytes: 8 << 20,
     fetch_session_bytes: 1 << 20,
     group_bytes: 4 << 20,
-    inflate_window_bytes: 2 << 20,
+    decompression_window_bytes: 2 << 20,
     cleaner_key_bytes: 1 << 20,
 };
 

@@ -373,7 +373,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
     match planted {
         Planted::AckBeforeWrite => (0, LOSS),
         Planted::OnlyReplicaUnsynced => (0, &["lost: value", "the committed offset"]),
-        Planted::FailedWriteConfirmed => (17, LOSS),
+        Planted::FailedWriteAcknowledged => (17, LOSS),
         Planted::CheckpointAhead => (0, LOSS),
         Planted::RecoveryWithoutSync => (11, LOSS),
         Planted::RenameWithoutSync => (0, REFUSED_START),

@@ -192,7 +192,7 @@ pub fn segment_recovery(input: &[u8]) {
         (second.log_end_offset, second.active.size_bytes),
         (first.log_end_offset, first.active.size_bytes)
     );
-    assert_eq!(second.cuts, []);
+    assert_eq!(second.truncations, []);
 }
 
 /// Reads a segment that must be intact, and returns the offset after its last batch.

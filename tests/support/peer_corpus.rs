@@ -106,9 +106,9 @@ fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
     let [term, index, log_term, commit, commit_term, reject_hint] =
         [(); 6].map(|()| rng.random_range(0..=number_max));
     let [own, other] = [1, 2].map(|node| {
-        let seat =
+        let role =
             [QuorumRole::Voter, QuorumRole::Learner, QuorumRole::Observer][rng.random_range(0..3)];
-        MetadataRecord::from(NodeRecord::MemberSet(identity(node).as_member(seat)))
+        MetadataRecord::from(NodeRecord::MemberSet(identity(node).as_member(role)))
     });
     let one = change(&[if rng.random() {
         own.clone()

@@ -119,7 +119,7 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
         .with_observers(
             nodes
                 .members()
-                .filter(|it| it.seat != QuorumRole::Voter)
+                .filter(|it| it.role != QuorumRole::Voter)
                 .map(state)
                 .collect(),
         );

@@ -84,7 +84,7 @@ catalogue! {
         ReplicationInPlaceBytes => ("replication_in_place_bytes", "Bytes of replicated batches received directly into chunks, without copying"),
         UncleanLeaderElections => ("unclean_leader_elections", "Unclean elections that a replica on this shard has won, including those after \
              unclean.recovery.timeout.ms"),
-        DamagedCopies => ("damaged_copies", "Times that a replica was found damaged"),
+        DamagedReplicas => ("damaged_copies", "Times that a replica was found damaged"),
         RepairedSegments => ("repaired_segments", "Damaged segments that were repaired in place"),
         RepairFetchedBytes => ("repair_fetched_bytes", "Bytes that repairs in place have fetched from other replicas or the remote store"),
         ScrubbedBytes => ("scrubbed_bytes", "Bytes that scrubbing has read and checked"),

@@ -251,11 +251,14 @@ fn nullable(length: i32, left_bytes: usize) -> Option<usize> {
 pub(super) fn refused(error: DecompressError) -> InvalidBatch {
     match error {
         DecompressError::TooLarge {
-            inflated_bytes_max, ..
-        } => InvalidBatch::InflatesTooLarge { inflated_bytes_max },
+            decompressed_bytes_max,
+            ..
+        } => InvalidBatch::DecompressedTooLarge {
+            decompressed_bytes_max,
+        },
         DecompressError::WindowTooLarge {
             window_bytes_max, ..
-        } => InvalidBatch::InflatingTakesTooMuch { window_bytes_max },
-        error => InvalidBatch::Inflate(error),
+        } => InvalidBatch::WindowTooLarge { window_bytes_max },
+        error => InvalidBatch::Decompress(error),
     }
 }

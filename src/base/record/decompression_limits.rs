@@ -7,7 +7,7 @@ use crate::model::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecompressionLimits {
     /// The limit on the decompressed size of all records in the batch.
-    pub inflated_bytes_max: usize,
+    pub decompressed_bytes_max: usize,
     /// The limit on the output that a decoder keeps in memory. It also limits a record that is held in memory as a whole.
     pub window_bytes_max: usize,
 }
@@ -18,10 +18,10 @@ impl DecompressionLimits {
     pub const WIDEST: Self = Self::up_to(DECOMPRESSED_BATCH_BYTES_MAX);
 
     /// Limits both the decompressed size and the window to the same number of bytes.
-    pub const fn up_to(inflated_bytes_max: usize) -> Self {
+    pub const fn up_to(decompressed_bytes_max: usize) -> Self {
         Self {
-            inflated_bytes_max,
-            window_bytes_max: inflated_bytes_max,
+            decompressed_bytes_max,
+            window_bytes_max: decompressed_bytes_max,
         }
     }
 
@@ -37,7 +37,7 @@ impl DecompressionLimits {
     pub fn kept_in(self, windows: usize) -> Self {
         let kept_bytes = self.window_bytes_max.saturating_mul(windows);
         Self {
-            inflated_bytes_max: self.inflated_bytes_max.min(kept_bytes),
+            decompressed_bytes_max: self.decompressed_bytes_max.min(kept_bytes),
             ..self
         }
     }

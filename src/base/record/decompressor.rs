@@ -27,10 +27,10 @@ const WORK_PER_INPUT_BYTE: usize = 4;
 pub enum DecompressError {
     #[error("cannot decompress the {codec:?} data: {reason}")]
     Corrupt { codec: Codec, reason: String },
-    #[error("the {codec:?} data decompresses to more than {inflated_bytes_max} bytes")]
+    #[error("the {codec:?} data decompresses to more than {decompressed_bytes_max} bytes")]
     TooLarge {
         codec: Codec,
-        inflated_bytes_max: usize,
+        decompressed_bytes_max: usize,
     },
     #[error("decompressing the {codec:?} data needs more than {window_bytes_max} bytes of memory")]
     WindowTooLarge {
@@ -269,7 +269,7 @@ impl<'a> Decompressor<'a> {
             if self.short_read_count > short_reads_max {
                 return Err(self.corrupt("the data is split into too many small blocks"));
             }
-            if self.decompressed_bytes > self.bounds.inflated_bytes_max {
+            if self.decompressed_bytes > self.bounds.decompressed_bytes_max {
                 return Err(self.too_large());
             }
             if self.decompressed_bytes > self.bounds.window_bytes_max
@@ -291,7 +291,7 @@ impl<'a> Decompressor<'a> {
     fn too_large(&self) -> DecompressError {
         DecompressError::TooLarge {
             codec: self.codec,
-            inflated_bytes_max: self.bounds.inflated_bytes_max,
+            decompressed_bytes_max: self.bounds.decompressed_bytes_max,
         }
     }
 

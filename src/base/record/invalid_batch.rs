@@ -110,16 +110,16 @@ pub enum InvalidBatch {
     },
     /// CORRUPT_MESSAGE: decompression failed.
     #[error(transparent)]
-    Inflate(DecompressError),
+    Decompress(DecompressError),
     /// MESSAGE_TOO_LARGE: the decompressed size exceeds the limit.
-    #[error("the batch decompresses to more than {inflated_bytes_max} bytes")]
-    InflatesTooLarge { inflated_bytes_max: usize },
+    #[error("the batch decompresses to more than {decompressed_bytes_max} bytes")]
+    DecompressedTooLarge { decompressed_bytes_max: usize },
     /// MESSAGE_TOO_LARGE: decompression needs too much memory. The same records may be accepted in smaller batches.
     #[error(
         "decompressing the batch needs more than the {window_bytes_max} bytes of memory \
          available; use smaller batches or a lower compression level"
     )]
-    InflatingTakesTooMuch { window_bytes_max: usize },
+    WindowTooLarge { window_bytes_max: usize },
     /// MESSAGE_TOO_LARGE
     #[error(
         "after recompression to the topic's compression.type, the batch exceeds \

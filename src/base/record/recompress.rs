@@ -50,7 +50,7 @@ impl RecompressionPlan {
             return Err(InvalidBatch::TooLargeRecompressed { batch_bytes_max });
         }
         if size_bytes > self.batch.size_bytes() + window_bytes_max {
-            return Err(InvalidBatch::InflatingTakesTooMuch { window_bytes_max });
+            return Err(InvalidBatch::WindowTooLarge { window_bytes_max });
         }
         Ok(())
     }
@@ -354,9 +354,6 @@ mod tests {
             ..RULES
         };
         let refused = run(plan(&sent, rules, Compression::None), &sent);
-        assert!(matches!(
-            refused,
-            Err(InvalidBatch::InflatingTakesTooMuch { .. })
-        ));
+        assert!(matches!(refused, Err(InvalidBatch::WindowTooLarge { .. })));
     }
 }

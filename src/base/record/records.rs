@@ -165,7 +165,7 @@ pub enum RecordsError {
     Codec(#[from] UnknownCodec),
     /// Decompression failed.
     #[error(transparent)]
-    Inflate(#[from] DecompressError),
+    Decompress(#[from] DecompressError),
     #[error("record {index} of the batch: {problem}")]
     Record { index: i32, problem: RecordProblem },
     #[error("extra bytes follow the batch's last record (declared record count: {declared})")]

@@ -181,7 +181,7 @@ impl<'a> Block<'a> {
                 "a block declares more than snappy can hold",
             ));
         }
-        if self.decompressed_bytes > bounds.inflated_bytes_max {
+        if self.decompressed_bytes > bounds.decompressed_bytes_max {
             return Err(SnappyError::TooLarge);
         }
         if self.decompressed_bytes > bounds.window_bytes_max {

@@ -44,7 +44,7 @@ fn on_a_large_machine_the_cache_has_half_and_every_other_part_its_preferred_size
     assert_eq!(budget.share.reply_bytes, REPLY_BYTES_PER_SHARD_MAX);
     assert_eq!(budget.touched_ahead_bytes, PREFAULT_BYTES_MAX);
     assert_eq!(
-        budget.share.inflate_window_bytes,
+        budget.share.decompression_window_bytes,
         DECOMPRESSED_BATCH_BYTES_MAX
     );
     assert_eq!(budget.connections, 8_000);
@@ -118,13 +118,13 @@ fn too_little_memory_is_refused_and_the_error_names_the_minimum() {
 fn decompression_keeps_its_minimum_at_the_lowest_memory_limit() {
     let needed = MemoryBudget::divide(limit(0), demand(2)).unwrap_err();
     let least = MemoryBudget::divide(limit(needed.needed_bytes), demand(2)).unwrap();
-    let window_bytes = least.share.inflate_window_bytes as u64;
+    let window_bytes = least.share.decompression_window_bytes as u64;
     assert!(
         window_bytes >= DECOMPRESSION_WINDOW_BYTES_MIN,
         "{window_bytes}"
     );
     let small = MemoryBudget::divide(limit(600 * MIB), demand(2)).unwrap();
-    let window_bytes = small.share.inflate_window_bytes;
+    let window_bytes = small.share.decompression_window_bytes;
     assert!(
         window_bytes < DECOMPRESSED_BATCH_BYTES_MAX,
         "{window_bytes}"

@@ -184,12 +184,12 @@ fn as_only_voter(
         directory: state.directory,
         address,
         may_vote: true,
-        seat: QuorumRole::Voter,
+        role: QuorumRole::Voter,
     };
     let level = LevelSupport::of_this_release(config.cluster.level_pin).initial_level();
     // It is unknown how the previous run ended. Store a boot id that no machine has, so that the node assumes a reboot, and thus a power loss.
     let state = NodeState {
-        life: LifecycleState::Running { boot_id: u128::MAX },
+        lifecycle: LifecycleState::Running { boot_id: u128::MAX },
         ..state
     };
     Ok(Save::of_first_snapshot(

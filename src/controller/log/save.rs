@@ -23,8 +23,8 @@ pub struct NodeState {
     pub node: NodeId,
     pub directory: DirectoryId,
     /// The broker's lifecycle state.
-    pub life: LifecycleState,
-    /// The broker epoch that `life` refers to. 0 before the first registration.
+    pub lifecycle: LifecycleState,
+    /// The broker epoch that `lifecycle` refers to. 0 before the first registration.
     pub epoch: BrokerEpoch,
     pub term: u64,
     /// The Raft id that this node voted for, or 0.
@@ -70,7 +70,7 @@ impl Save {
         let state = NodeState {
             node,
             directory: DirectoryId::random(),
-            life: LifecycleState::Unused,
+            lifecycle: LifecycleState::Unused,
             epoch: BrokerEpoch(0),
             term: 0,
             vote: 0,

@@ -18,16 +18,16 @@ pub(super) fn plan(
     let member = nodes.member(node).ok_or(MemberError::Unknown(node))?;
     let follows = |member: &Member| basis.following.contains(&member.node);
     let others = || nodes.voters().filter(|it| it.node != node);
-    let with_role = |seat| {
+    let with_role = |role| {
         let member = Member {
-            seat,
+            role,
             ..member.clone()
         };
         Ok(vec![NodeRecord::MemberSet(member).into()])
     };
     match change {
         MemberChange::AddVoter(_) | MemberChange::Unregister
-            if member.seat == QuorumRole::Voter =>
+            if member.role == QuorumRole::Voter =>
         {
             Err(MemberError::Voter(node))
         }
@@ -39,7 +39,7 @@ pub(super) fn plan(
         MemberChange::AddVoter(_) if !member.may_vote => Err(MemberError::NoController(node)),
         MemberChange::AddVoter(_) if !follows(member) => Err(MemberError::Behind(node)),
         MemberChange::AddVoter(_) => with_role(QuorumRole::Voter),
-        MemberChange::RemoveVoter(_) if member.seat == QuorumRole::Observer => {
+        MemberChange::RemoveVoter(_) if member.role == QuorumRole::Observer => {
             Err(MemberError::NoVoter(node))
         }
         MemberChange::RemoveVoter(_)

@@ -126,7 +126,7 @@ impl Planner {
             ControllerCommand::Reassign { reassignments, .. } => {
                 plan_reassignments(basis, reassignments).records
             }
-            ControllerCommand::Petitions { petitions, .. } => {
+            ControllerCommand::AlterPartitions { requests, .. } => {
                 // Accept at most one AlterPartition request per partition. A second one would be validated against the state from before the first.
                 let mut granted = BTreeSet::new();
                 let grant = |it: &PartitionRequest| {
@@ -135,7 +135,7 @@ impl Planner {
                         .insert(it.partition)
                         .then(|| MetadataRecord::setting(it.partition, &after))
                 };
-                petitions.iter().filter_map(grant).flatten().collect()
+                requests.iter().filter_map(grant).flatten().collect()
             }
             ControllerCommand::ChangeRemoteLogs { requests, .. } => {
                 // Accept at most one new tiered storage manifest (list of remote segments) per partition. A second one would have the
@@ -204,7 +204,7 @@ impl Planner {
             && !matches!(
                 command,
                 ControllerCommand::AllocateProducerId { .. }
-                    | ControllerCommand::Petitions { .. }
+                    | ControllerCommand::AlterPartitions { .. }
                     | ControllerCommand::ChangeRemoteLogs { .. }
                     | ControllerCommand::UpdateStoreIdentity { .. }
                     | ControllerCommand::ReportLogDirs { .. }
@@ -272,7 +272,7 @@ impl Planner {
                 let results = plans.into_iter().map(|plan| settle(plan, outcome));
                 with(results.collect(), reply)
             }
-            ControllerCommand::Petitions { reply, .. }
+            ControllerCommand::AlterPartitions { reply, .. }
             | ControllerCommand::ChangeRemoteLogs { reply, .. } => with((), reply),
             ControllerCommand::UpdateStoreIdentity { reply, .. } => {
                 with(outcome.clone().ok(), reply)

@@ -141,7 +141,7 @@ impl Quorum {
 
     /// Whether all changes made through `state_mut` are durable.
     pub fn is_state_saved(&self) -> bool {
-        let own = |it: &NodeState| (it.life, it.epoch, it.directory);
+        let own = |it: &NodeState| (it.lifecycle, it.epoch, it.directory);
         own(&self.saved) == own(&self.wanted)
     }
 
@@ -371,7 +371,7 @@ impl Quorum {
         let (nodes, tracked) = (self.image().nodes(), raft.prs());
         let has_its_role = |member: &Member| {
             let id = member.directory.raft_id();
-            if member.seat == QuorumRole::Voter {
+            if member.role == QuorumRole::Voter {
                 tracked.conf().voters().contains(id)
             } else {
                 tracked.conf().learners().contains(&id)

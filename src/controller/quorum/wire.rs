@@ -16,7 +16,7 @@ pub(super) fn members_of(image: &MetadataImage) -> ConfState {
     let learners = image
         .nodes()
         .members()
-        .filter(|it| it.seat != QuorumRole::Voter);
+        .filter(|it| it.role != QuorumRole::Voter);
     ConfState::from((image.nodes().voters().map(id), learners.map(id)))
 }
 

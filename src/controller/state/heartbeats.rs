@@ -49,7 +49,7 @@ impl Controller {
                 membership
                     .nodes()
                     .members()
-                    .filter(|member| can_rise || member.seat == QuorumRole::Voter)
+                    .filter(|member| can_rise || member.role == QuorumRole::Voter)
                     .filter(|it| it.directory != self.me.directory)
                     .map(|it| it.address.clone()),
             );

@@ -7,7 +7,7 @@ pub enum Planted {
     /// A batch is acknowledged as soon as its write starts.
     AckBeforeWrite,
     /// A failed write is acknowledged as if it had succeeded.
-    FailedWriteConfirmed,
+    FailedWriteAcknowledged,
     /// A recovery checkpoint is written before the log is synced up to the checkpoint's offset.
     CheckpointAhead,
     /// Recovery trusts the bytes that it read, without syncing them.
@@ -199,7 +199,7 @@ pub enum Planted {
 impl Planted {
     pub const ALL: &[Self] = &[
         Self::AckBeforeWrite,
-        Self::FailedWriteConfirmed,
+        Self::FailedWriteAcknowledged,
         Self::CheckpointAhead,
         Self::RecoveryWithoutSync,
         Self::RenameWithoutSync,

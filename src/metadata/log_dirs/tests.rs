@@ -84,13 +84,13 @@ impl Cluster {
         self.apply([record.into()]);
     }
 
-    fn ask(&mut self, from: i32, wish: RequestedChange) {
+    fn ask(&mut self, from: i32, change: RequestedChange) {
         let partition_request = PartitionRequest {
             partition: FIRST,
             from: NodeId(from),
             broker_epoch: BrokerEpoch(1),
             leader_epoch: self.state().leader_epoch,
-            wish,
+            change,
         };
         let after = partition_request
             .grant(self.state(), self.0.nodes())
@@ -111,7 +111,10 @@ impl Cluster {
 
     fn stand(&mut self, from: i32, offset: i64) {
         let (epoch, offset) = (LeaderEpoch::FIRST, Offset(offset));
-        self.ask(from, RequestedChange::Stand(LogEnd { epoch, offset }));
+        self.ask(
+            from,
+            RequestedChange::ReportLogEnd(LogEnd { epoch, offset }),
+        );
     }
 
     fn cordon(&mut self, value: Option<&str>) {

@@ -128,7 +128,7 @@ mod tests {
             .map(NodeId)
             .filter(|other| *other != node && random.random())
             .collect();
-        let wish = match random.random_range(0..10) {
+        let change = match random.random_range(0..10) {
             0 | 1 => {
                 let is_fenced = nodes.serves(node);
                 nodes
@@ -159,11 +159,11 @@ mod tests {
                 partition_epoch,
                 min_in_sync_count,
             },
-            5 => RequestedChange::Stand(LogEnd {
+            5 => RequestedChange::ReportLogEnd(LogEnd {
                 epoch: state.leader_epoch,
                 offset: Offset(random.random_range(0..2)),
             }),
-            6 => RequestedChange::HandOver(others.pop()?),
+            6 => RequestedChange::TransferLeadership(others.pop()?),
             7 => RequestedChange::ElectUnclean,
             8 => RequestedChange::Withdraw(loss),
             _ => RequestedChange::Forfeit,
@@ -176,7 +176,7 @@ mod tests {
             from: node,
             broker_epoch: epoch,
             leader_epoch: state.leader_epoch,
-            wish,
+            change,
         };
         partition_request.grant(state, nodes)
     }

@@ -20,13 +20,13 @@ fn started(original: &[i32], target: &[i32]) -> Partition {
     moved(&Partition::new(ids(original)), target, 1)
 }
 
-fn granted(from: NodeId, state: &Partition, wish: RequestedChange) -> Option<Partition> {
+fn granted(from: NodeId, state: &Partition, change: RequestedChange) -> Option<Partition> {
     let partition_request = PartitionRequest {
         partition: ID,
         from,
         broker_epoch: BrokerEpoch(1),
         leader_epoch: state.leader_epoch,
-        wish,
+        change,
     };
     partition_request.grant(state, &Nodes::example())
 }
@@ -47,11 +47,11 @@ fn with_isr(state: &Partition, joining: &[i32], leaving: &[i32]) -> Partition {
 }
 
 fn completed(state: &Partition) -> Option<Partition> {
-    let wish = RequestedChange::CompleteReassignment {
+    let change = RequestedChange::CompleteReassignment {
         partition_epoch: state.partition_epoch,
         min_in_sync_count: 1,
     };
-    granted(state.leader?, state, wish)
+    granted(state.leader?, state, change)
 }
 
 #[test]
@@ -71,7 +71,12 @@ fn an_old_replica_is_removed_only_when_the_new_one_is_in_sync() {
 fn a_leader_is_removed_only_after_it_has_transferred_leadership() {
     let state = with_isr(&started(&[1], &[2]), &[2], &[]);
     assert!(state.is_target_in_sync(1) && completed(&state).is_none());
-    let state = granted(NodeId(1), &state, RequestedChange::HandOver(NodeId(2))).unwrap();
+    let state = granted(
+        NodeId(1),
+        &state,
+        RequestedChange::TransferLeadership(NodeId(2)),
+    )
+    .unwrap();
     assert_eq!(completed(&state).unwrap().replicas, ids(&[2]));
 }
 
@@ -157,7 +162,12 @@ fn a_cancellation_keeps_an_added_replica_while_the_isr_needs_it() {
     );
     assert!(with_isr(&cancelled, &[2], &[]).can_complete_reassignment(2));
 
-    let state = granted(NodeId(1), &state, RequestedChange::HandOver(NodeId(3))).unwrap();
+    let state = granted(
+        NodeId(1),
+        &state,
+        RequestedChange::TransferLeadership(NodeId(3)),
+    )
+    .unwrap();
     assert!(state.can_revert_cleanly() && !with_isr(&state, &[], &[1]).can_revert_cleanly());
 }
 
@@ -198,7 +208,7 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
         epoch: LeaderEpoch::UNKNOWN,
         offset: Offset::ZERO,
     };
-    let state = granted(NodeId(1), &state, RequestedChange::Stand(empty)).unwrap();
+    let state = granted(NodeId(1), &state, RequestedChange::ReportLogEnd(empty)).unwrap();
     assert_eq!(state.leader, None);
     assert_eq!(
         granted(NodeId(1), &state, RequestedChange::ElectUnclean),

@@ -88,13 +88,13 @@ impl Cluster {
     }
 
     /// Sends a partition request from `node`, and returns whether it is granted.
-    fn ask(&mut self, node: i32, wish: RequestedChange) -> bool {
+    fn ask(&mut self, node: i32, change: RequestedChange) -> bool {
         let partition_request = PartitionRequest {
             partition: ID,
             from: NodeId(node),
             broker_epoch: self.broker(node).epoch,
             leader_epoch: self.state().leader_epoch,
-            wish,
+            change,
         };
         let granted = partition_request.grant(self.state(), self.0.nodes());
         granted.map(|state| self.set(&state)).is_some()
@@ -102,7 +102,10 @@ impl Cluster {
 
     fn report(&mut self, node: i32, offset: i64) {
         let (epoch, offset) = (LeaderEpoch::FIRST, Offset(offset));
-        assert!(self.ask(node, RequestedChange::Stand(LogEnd { epoch, offset })));
+        assert!(self.ask(
+            node,
+            RequestedChange::ReportLogEnd(LogEnd { epoch, offset })
+        ));
     }
 
     fn change_isr(&mut self, joining: &[i32], min_in_sync_count: usize) -> bool {
@@ -307,7 +310,10 @@ fn only_a_leader_below_the_log_start_yields_and_an_eligible_replica_keeps_that_o
         assert!(cluster.ask(1, RequestedChange::RaiseStart(Offset(5))));
         for (node, offset) in [(1, Offset(5)), (2, Offset(2))] {
             let epoch = LeaderEpoch::FIRST;
-            assert!(!cluster.ask(node, RequestedChange::Stand(LogEnd { epoch, offset })));
+            assert!(!cluster.ask(
+                node,
+                RequestedChange::ReportLogEnd(LogEnd { epoch, offset })
+            ));
         }
         cluster.set_fenced(&[2], true);
         cluster.report(1, 2);
@@ -330,7 +336,7 @@ fn an_empty_log_without_an_epoch_beats_only_a_log_that_ends_below_the_log_start(
             cluster.restart(2, ending);
             cluster.report(1, other_end);
             let (epoch, offset) = (LeaderEpoch::UNKNOWN, Offset(5));
-            assert!(cluster.ask(2, RequestedChange::Stand(LogEnd { epoch, offset })));
+            assert!(cluster.ask(2, RequestedChange::ReportLogEnd(LogEnd { epoch, offset })));
             cluster.expect(winner, &[]);
             assert_eq!(cluster.state().log_start, Offset(5));
         }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::planted::Planted;
 use corelog_metadata::LogEnd;
-use corelog_peer::replication_message::{Cut, Position};
+use corelog_peer::replication_message::{Position, Truncation};
 use corelog_storage::leader_epochs::LeaderEpochs;
 
 /// The result of comparing a follower's log with the leader's, when the follower starts to replicate.
@@ -14,7 +14,7 @@ use corelog_storage::leader_epochs::LeaderEpochs;
 pub enum Verdict {
     Prefix,
     /// The follower must truncate its log.
-    Cut(Cut),
+    Truncate(Truncation),
     /// The follower has committed records from this offset on, and the leader lacks them. The leader's log is the wrong one.
     LeaderLacks(Offset),
 }
@@ -48,7 +48,7 @@ pub fn judge(
         return Verdict::LeaderLacks(common.offset);
     }
     if theirs.epoch.is_known() && theirs > common {
-        return Verdict::Cut(Cut::Diverged(common));
+        return Verdict::Truncate(Truncation::Diverged(common));
     }
     let has_matching_epoch = match theirs.epoch.is_known() {
         true => epochs
@@ -62,7 +62,7 @@ pub fn judge(
     };
     match (is_eligible || has_matching_epoch) && (held.start..=held.end).contains(&theirs.offset) {
         true => Verdict::Prefix,
-        false => Verdict::Cut(Cut::StartOver(held.start)),
+        false => Verdict::Truncate(Truncation::StartOver(held.start)),
     }
 }
 
@@ -83,7 +83,7 @@ pub(super) fn own_end_of(epochs: &LeaderEpochs, end: Offset, common: LogEnd) -> 
 }
 
 /// A position that asks a leader where `epoch` ends in its log. No log reaches that offset, so
-/// [`judge`] answers with `Cut::Diverged` and that end, in every release.
+/// [`judge`] answers with `Truncation::Diverged` and that end, in every release.
 pub fn past_end_of(epoch: LeaderEpoch) -> Position {
     Position {
         end: LogEnd {
@@ -142,7 +142,7 @@ mod tests {
         ] {
             assert_eq!(
                 verdict(last, 8, true),
-                Verdict::Cut(Cut::Diverged(end(1, 20)))
+                Verdict::Truncate(Truncation::Diverged(end(1, 20)))
             );
             assert_eq!(
                 truncation_offset(&epochs(own), Offset(5)..last.offset, end(1, 20)),
@@ -166,7 +166,7 @@ mod tests {
     fn a_follower_that_retention_has_left_behind_starts_over() {
         assert_eq!(
             verdict(end(1, 4), 4, false),
-            Verdict::Cut(Cut::StartOver(Offset(5)))
+            Verdict::Truncate(Truncation::StartOver(Offset(5)))
         );
     }
 
@@ -174,7 +174,7 @@ mod tests {
     fn a_follower_that_ends_before_the_leaders_start_of_its_epoch_starts_over() {
         assert_eq!(
             verdict(end(3, 19), 19, false),
-            Verdict::Cut(Cut::StartOver(Offset(5)))
+            Verdict::Truncate(Truncation::StartOver(Offset(5)))
         );
         assert_eq!(verdict(end(3, 20), 19, false), Verdict::Prefix);
     }
@@ -187,7 +187,7 @@ mod tests {
         );
         assert_eq!(
             verdict(end(3, 40), 35, false),
-            Verdict::Cut(Cut::Diverged(end(3, 30)))
+            Verdict::Truncate(Truncation::Diverged(end(3, 30)))
         );
     }
 }

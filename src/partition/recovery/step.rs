@@ -211,7 +211,7 @@ fn as_elected(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -> St
         let request = if state.can_do_without(facts.me, metadata.nodes) {
             RequestedChange::Withdraw(Loss::Something)
         } else {
-            RequestedChange::Stand(facts.log.end)
+            RequestedChange::ReportLogEnd(facts.log.end)
         };
         return Step::without_role(Action::Wait(Wait::ForNewElection), Some(request));
     }
@@ -281,7 +281,7 @@ fn report_then_elect(
         // On a failing disk they never complete, and the log end is known only after a restart.
         None
     } else if metadata.state.reported_log_end(facts.me) != Some(end) {
-        Some(RequestedChange::Stand(end))
+        Some(RequestedChange::ReportLogEnd(end))
     } else {
         is_election_due.then_some(RequestedChange::ElectUnclean)
     }

@@ -25,7 +25,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             "a copy keeps its offsets"
         );
         let epoch = match self.leader() {
-            Ok(leader) if leader.holds_batches() => return Outcome::HandingOver,
+            Ok(leader) if leader.holds_batches() => return Outcome::TransferringLeadership,
             Ok(leader) if self.leads_mirror() && !leader.is_unverified() => leader.epoch(),
             _ => return Outcome::NotLeader,
         };
@@ -37,7 +37,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         {
             return Outcome::Refused {
                 why: ProducerRefusal::TooManyTransactions,
-                confirm_at: Offset::ZERO,
+                ack_at: Offset::ZERO,
             };
         }
         match self.log.admission(Extent::of(header), now) {
@@ -49,7 +49,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Outcome::InLog {
             base_offset: header.base_offset,
             log_append_time: None,
-            confirm_at: header.next_offset(),
+            ack_at: header.next_offset(),
         }
     }
 

@@ -49,7 +49,7 @@ impl Probes {
         let item = FromLeader::Batches {
             size_bytes: 0,
             run_bytes: 0,
-            makes_way: true,
+            is_low_priority: true,
             high_watermark: Offset::ZERO,
         };
         Some(vec![(ticket, item)])

@@ -90,7 +90,7 @@ impl HostedPartition {
             return self.report_damage(offset, context);
         }
         self.set_repair_state(offset, Some(RepairState::Repairing));
-        context.metrics().count(Counter::DamagedCopies, 1);
+        context.metrics().count(Counter::DamagedReplicas, 1);
         tracing::error!(topic = %self.topic(), partition = %self.id().partition, from = %offset, "replica is damaged; repairing the segment from other replicas");
         context.repairs().enqueue(self.id());
         true

@@ -292,7 +292,7 @@ impl HostedPartition {
             from,
             found_in: state.leader_epoch,
         }) {
-            context.metrics().count(Counter::DamagedCopies, 1);
+            context.metrics().count(Counter::DamagedReplicas, 1);
             tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "replica is damaged; it will be repaired once an intact replica is the leader");
             context.reviews().enqueue(self.partition);
             self.streams.notify();

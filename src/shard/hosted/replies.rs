@@ -73,9 +73,9 @@ impl Replies {
         {
             return token.answer(&self.context);
         }
-        let (confirm_at, token) = (token.confirm_at(), token.with_acks(Acks::All));
+        let (ack_at, token) = (token.ack_at(), token.with_acks(Acks::All));
         let mut replica = partition.replica_mut();
-        if let Some(token) = replica.wait_for_ack(Acks::All, confirm_at, token) {
+        if let Some(token) = replica.wait_for_ack(Acks::All, ack_at, token) {
             token.answer(&self.context);
         }
     }
@@ -140,7 +140,7 @@ impl Replies {
         let Some(stored) = StoredBatch::find(partition, records, &self.context) else {
             return Some(token);
         };
-        if stored.confirm_at > partition.replica().high_watermark() {
+        if stored.ack_at > partition.replica().high_watermark() {
             match why {
                 // This leader may never commit the original. The producer retries at the next leader, which recognizes the batch too.
                 PartitionError::NotLeader | PartitionError::Stopping => return Some(token),
@@ -154,10 +154,10 @@ impl Replies {
         let now = self.context.clock().monotonic();
         let token = token
             .with_acks(Acks::All)
-            .appended(stored.answer, stored.confirm_at, now);
+            .appended(stored.answer, stored.ack_at, now);
         let ready = partition
             .replica_mut()
-            .wait_for_ack(Acks::All, stored.confirm_at, token);
+            .wait_for_ack(Acks::All, stored.ack_at, token);
         if let Some(token) = ready {
             self.acknowledge(partition, token);
         }

@@ -18,7 +18,7 @@ use corelog_storage::transactions::transaction_state::TransactionState;
 pub(super) struct StoredBatch {
     pub(super) answer: AppendReply,
     /// The answer may be sent once the high watermark has reached this offset.
-    pub(super) confirm_at: Offset,
+    pub(super) ack_at: Offset,
 }
 
 impl StoredBatch {
@@ -39,7 +39,7 @@ impl StoredBatch {
         }
         let producers = replica.producers_mut();
         producers.forget_if_expired(&header, || context.producer_expiry());
-        let (answer, confirm_at) = match replica.producers().check(&batch) {
+        let (answer, ack_at) = match replica.producers().check(&batch) {
             Verdict::Duplicate {
                 base_offset,
                 last_offset,
@@ -61,7 +61,7 @@ impl StoredBatch {
             Verdict::Append | Verdict::OutOfOrder { .. } | Verdict::Fenced { .. } => return None,
         };
         let is_intact = header.size_bytes() == records.len() && header.crc_fits(records);
-        is_intact.then_some(Self { answer, confirm_at })
+        is_intact.then_some(Self { answer, ack_at })
     }
 }
 

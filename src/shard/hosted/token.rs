@@ -30,7 +30,7 @@ pub struct AppendToken {
     appended_at: Option<Monotonic>,
     acks: Acks,
     /// The offset that the log must reach before the reply is sent: the end of the batch. Set by `appended`.
-    confirm_at: Offset,
+    ack_at: Offset,
     /// When the wait for followers times out.
     deadline: Monotonic,
     /// The reservation for the memory by which recompression has enlarged the batch. It is held until the batch is appended.
@@ -58,7 +58,7 @@ impl AppendToken {
             answer: None,
             appended_at: None,
             acks,
-            confirm_at: Offset::ZERO,
+            ack_at: Offset::ZERO,
             deadline,
             receipt: None,
             transaction: TransactionalAppend::None,
@@ -150,8 +150,8 @@ impl AppendToken {
         Self { acks, ..self }
     }
 
-    pub fn confirm_at(&self) -> Offset {
-        self.confirm_at
+    pub fn ack_at(&self) -> Offset {
+        self.ack_at
     }
 
     pub fn is_appended(&self) -> bool {
@@ -162,13 +162,13 @@ impl AppendToken {
         now >= self.deadline
     }
 
-    /// Stores the result of the append. `answer` is sent once the log is acknowledged up to `confirm_at`.
-    pub fn appended(self, answer: AppendReply, confirm_at: Offset, at: Monotonic) -> Self {
+    /// Stores the result of the append. `answer` is sent once the log is acknowledged up to `ack_at`.
+    pub fn appended(self, answer: AppendReply, ack_at: Offset, at: Monotonic) -> Self {
         if let (Some(receipt), Ok(done)) = (&self.receipt, &answer) {
             receipt.set(Some(done.base_offset));
         }
         Self {
-            confirm_at,
+            ack_at,
             answer: Some(answer),
             appended_at: Some(at),
             ..self

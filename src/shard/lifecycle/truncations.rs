@@ -21,7 +21,7 @@ use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_partition::recovery::facts::Damage;
 use corelog_partition::recovery::removal::{self, Cause};
 use corelog_partition::recovery::step::{Action, Skip};
-use corelog_peer::replication_message::Cut;
+use corelog_peer::replication_message::Truncation;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation::TruncationError;
 
@@ -74,19 +74,21 @@ impl Truncations {
         })
     }
 
-    pub fn on_leader_request(&self, partition: &Rc<HostedPartition>, truncation: Cut) {
+    pub fn on_leader_request(&self, partition: &Rc<HostedPartition>, truncation: Truncation) {
         let Some(role) = partition.follower() else {
             return;
         };
         let cause = match truncation {
-            Cut::Diverged(common) => Cause::Diverged(common),
-            Cut::Refill(read_from) => Cause::Repair(read_from),
-            Cut::StartOver(start) => Cause::LeaderStartsAt(start),
-            Cut::Unavailable(local_start) => Cause::PrefixUnavailable(partition.id(), local_start),
-            Cut::Evicted(local_start) => {
+            Truncation::Diverged(common) => Cause::Diverged(common),
+            Truncation::Repair(read_from) => Cause::Repair(read_from),
+            Truncation::StartOver(start) => Cause::LeaderStartsAt(start),
+            Truncation::Unavailable(local_start) => {
+                Cause::PrefixUnavailable(partition.id(), local_start)
+            }
+            Truncation::Evicted(local_start) => {
                 return self.request_reset(partition, role.epoch(), local_start);
             }
-            Cut::Recopy => return self.request_recopy(partition, role.epoch()),
+            Truncation::Recopy => return self.request_recopy(partition, role.epoch()),
         };
         if partition
             .health()

@@ -34,7 +34,7 @@ mod tests {
     use corelog_partition::followers::SubscriptionId;
 
     const ID: SubscriptionId = SubscriptionId {
-        life: BrokerEpoch(1),
+        broker_epoch: BrokerEpoch(1),
         number: 0,
     };
 

@@ -114,7 +114,7 @@ fn a_follower_derives_the_transactions_from_the_batches_that_it_receives() {
             headers: batches(&records).map(|(header, _)| header).collect(),
             head: records.into(),
             chunks: Vec::new(),
-            makes_way: false,
+            is_low_priority: false,
         };
         log.shard
             .parts

@@ -35,16 +35,16 @@ pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Pa
         from,
         broker_epoch: image.nodes().serving_epoch(from)?,
         leader_epoch,
-        wish: bounds::start_request_of_only_replica(metadata, start, leader_epoch)?,
+        change: bounds::start_request_of_only_replica(metadata, start, leader_epoch)?,
     })
 }
 
 /// Completes when the controller has answered, or after `CONTROLLER_WAIT_MAX`.
-pub async fn send(petitions: Vec<PartitionRequest>, context: &ShardContext) {
-    if !petitions.is_empty() {
+pub async fn send(requests: Vec<PartitionRequest>, context: &ShardContext) {
+    if !requests.is_empty() {
         let answered = context
             .controller()
-            .ask(|reply| ControllerCommand::Petitions { petitions, reply });
+            .ask(|reply| ControllerCommand::AlterPartitions { requests, reply });
         let _repeated_later = executor::timeout(CONTROLLER_WAIT_MAX, answered).await;
     }
 }

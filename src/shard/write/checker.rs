@@ -171,9 +171,7 @@ impl Checker {
                 .await
         };
         let mut validated = validate(self.context.decompression_limits(), None).await;
-        if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
-            validated
-        {
+        if let Err(PartitionError::InvalidBatch(InvalidBatch::WindowTooLarge { .. })) = validated {
             // The batch needs more decompression memory, so retry with the large budget that all shards share. Take a permit for slow validations
             // (`slots`) first, so that no task holds that budget while it waits for a permit.
             let slot = self.slots.acquire(1).await;

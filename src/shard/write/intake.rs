@@ -348,7 +348,7 @@ impl Intake {
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica_mut();
-        let (answer, confirm_at) = match outcome {
+        let (answer, ack_at) = match outcome {
             Outcome::NotNow(_) => {
                 partition.parked().put_back(batch, token);
                 return false;
@@ -357,7 +357,7 @@ impl Intake {
                 self.replies.refuse(token, PartitionError::NotLeader);
                 return true;
             }
-            Outcome::HandingOver => {
+            Outcome::TransferringLeadership => {
                 drop((replica, token.take_growth()));
                 let why = PartitionError::NotLeader;
                 if let Some(token) =
@@ -379,14 +379,14 @@ impl Intake {
                 self.refuse_if_leader(partition, token, PartitionError::Producer(why));
                 return true;
             }
-            Outcome::Refused { why, confirm_at } => {
+            Outcome::Refused { why, ack_at } => {
                 let why = transaction_sync::explain_gap(why, batch.header(), &replica);
-                (Err(PartitionError::Producer(why)), confirm_at)
+                (Err(PartitionError::Producer(why)), ack_at)
             }
             Outcome::InLog {
                 base_offset,
                 log_append_time,
-                confirm_at,
+                ack_at,
             } => {
                 // A duplicate batch has the offset of its original, and is not appended or counted again.
                 if base_offset >= end_before {
@@ -406,11 +406,11 @@ impl Intake {
                     log_append_time,
                     log_start: replica.log().start(),
                 };
-                (Ok(done), confirm_at)
+                (Ok(done), ack_at)
             }
         };
         partition.writer().set_paced(false);
-        if confirm_at > replica.high_watermark() {
+        if ack_at > replica.high_watermark() {
             replica.on_batch_accepted(token.acks());
         }
         // The ack also waits for the high watermark while an only replica moves, and on a leader
@@ -423,11 +423,11 @@ impl Intake {
             token.acks()
         };
         let growth = token.take_growth();
-        let token = token.with_acks(acks).appended(answer, confirm_at, now);
-        let ready = replica.wait_for_ack(acks, confirm_at, token);
+        let token = token.with_acks(acks).appended(answer, ack_at, now);
+        let ready = replica.wait_for_ack(acks, ack_at, token);
         drop(replica);
         if let Some(growth) = growth {
-            release_when_written(growth, partition.clone(), confirm_at);
+            release_when_written(growth, partition.clone(), ack_at);
         }
         self.on_appended(partition, batch.header().size_bytes(), held_bytes, now);
         if let Some(token) = ready {

@@ -74,7 +74,7 @@ fn local_offsets(dir: &Path) -> Range<i64> {
     let log = recovered(dir);
     let end = log.log_end_offset.0;
     assert_eq!(log.log_start_offset, Offset(0));
-    assert!(!log.may_have_lost(), "{:?}", log.cuts);
+    assert!(!log.may_have_lost(), "{:?}", log.truncations);
     assert_eq!(log.leader_epochs.entries().len(), end as usize);
     assert_eq!(log.producers.len(), end as usize);
     let first = log.sealed.first().map(|segment| segment.base_offset);

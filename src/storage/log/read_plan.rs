@@ -174,14 +174,14 @@ impl Log {
                     start,
                     end,
                     next,
-                    goes_on,
+                    continues,
                 },
             )) => {
                 let is_sealed = key.segment < self.active.base_offset();
-                let goes_on = goes_on || is_sealed && end == readable_end;
+                let continues = continues || is_sealed && end == readable_end;
                 ReadPlan::Memory {
                     run: run.into_range(start, end),
-                    rest: goes_on.then(|| place(end, next)),
+                    rest: continues.then(|| place(end, next)),
                 }
             }
             Some((_, Selection::Paused { position })) => ReadPlan::Memory {

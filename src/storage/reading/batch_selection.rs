@@ -31,7 +31,7 @@ pub enum Selection {
         next: Offset,
         /// Whether more batches may follow. True if the bytes in memory or the work budget (`ReadSteps`) ran out, and false if a limit in
         /// `Wanted` or the end of the segment was reached.
-        goes_on: bool,
+        continues: bool,
     },
     /// There is nothing to return: the next batch is not visible yet, or is larger than allowed.
     Nothing,
@@ -164,7 +164,7 @@ pub fn select_in_order(
             start,
             end,
             next,
-            goes_on: matches!(stop, Selection::Needs { .. } | Selection::Paused { .. }),
+            continues: matches!(stop, Selection::Needs { .. } | Selection::Paused { .. }),
         },
         None => stop,
     }
@@ -216,7 +216,7 @@ mod tests {
             start: FilePosition(start),
             end: FilePosition(end),
             next: Offset(next),
-            goes_on: false,
+            continues: false,
         }
     }
 
@@ -349,7 +349,7 @@ mod tests {
                 start: FilePosition(0),
                 end: FilePosition(ends[1]),
                 next: Offset(5),
-                goes_on: true,
+                continues: true,
             }
         );
     }
@@ -379,11 +379,11 @@ mod tests {
                         start,
                         end,
                         next,
-                        goes_on,
+                        continues,
                     } => {
                         selected_bytes += end.0 - start.0;
                         (from, wanted.offset) = (end, next);
-                        !goes_on
+                        !continues
                     }
                     other => panic!("{other:?}"),
                 };

@@ -145,7 +145,7 @@ fn recover_files(
         table: None,
         listed: BTreeMap::new(),
         evicted: None,
-        cuts: Vec::new(),
+        truncations: Vec::new(),
         indexes_rebuilt: Cell::new(0),
     };
     let checkpoint = recovery.finish_eviction(checkpoint)?;
@@ -167,7 +167,7 @@ struct Recovery<'a> {
     /// The segments whose rows in `table` are used, with their sizes.
     listed: BTreeMap<Offset, u64>,
     evicted: Option<LocalStart>,
-    cuts: Vec<LogTruncation>,
+    truncations: Vec<LogTruncation>,
     indexes_rebuilt: Cell<usize>,
 }
 
@@ -243,7 +243,7 @@ impl Recovery<'_> {
             self.settle_log_start(checkpoint.as_ref().ok(), &mut sealed, &mut replay)?;
         let was_never_checkpointed =
             checkpoint == Err(CheckpointDamage::Missing) && epochs_before.is_none();
-        if !self.cuts.is_empty() {
+        if !self.truncations.is_empty() {
             let looks_torn = !has_data_after || ends_inside_batch(replay.end.stop);
             let may_be_torn = point.is_some() || was_never_checkpointed && looks_torn;
             let is_explained = |cut: &LogTruncation| match (tail, cut.reason) {
@@ -254,12 +254,13 @@ impl Recovery<'_> {
                 ) => true,
                 _ => false,
             };
-            LogTruncation::report_all(&self.cuts, self.cuts.iter().all(is_explained));
+            LogTruncation::report_all(&self.truncations, self.truncations.iter().all(is_explained));
             point = None;
         }
         // Write no checkpoint for a young log (one segment, never checkpointed). It would cost several syncs for each of thousands of partitions.
-        let is_young =
-            was_never_checkpointed && replay.last_segment == Offset::ZERO && self.cuts.is_empty();
+        let is_young = was_never_checkpointed
+            && replay.last_segment == Offset::ZERO
+            && self.truncations.is_empty();
         if !is_young {
             self.settle_epochs(epochs_before, log_start_offset, &mut replay)?;
         }
@@ -316,7 +317,7 @@ impl Recovery<'_> {
             leader_epochs: replay.epochs,
             recovery_point,
             bytes_scanned: replay.bytes_read + below.bytes_read,
-            cuts: std::mem::take(&mut self.cuts),
+            truncations: std::mem::take(&mut self.truncations),
             indexes_rebuilt: self.indexes_rebuilt.get(),
             damaged: below.damaged,
             distrust: distrust.filter(|_| !is_new),
@@ -388,19 +389,20 @@ impl Recovery<'_> {
             ScanStop::BadBatch(bad_batch) => Some(bad_batch),
             ScanStop::EndOfFile | ScanStop::SegmentEnd | ScanStop::ZeroTail => None,
         };
-        self.cuts.extend(bad_batch.map(|bad_batch| LogTruncation {
-            path: self.path_of(replay.last_segment),
-            position,
-            offset: log_end_offset,
-            dropped_bytes: size_bytes - position.0,
-            reason: bad_batch.into(),
-        }));
+        self.truncations
+            .extend(bad_batch.map(|bad_batch| LogTruncation {
+                path: self.path_of(replay.last_segment),
+                position,
+                offset: log_end_offset,
+                dropped_bytes: size_bytes - position.0,
+                reason: bad_batch.into(),
+            }));
         // Remove the last segment first, so that a crash in between leaves no segment that would continue the log.
         for &base_offset in replay.unreachable.iter().rev() {
             let size_bytes = self.files.segments[&base_offset];
             // Do not report an empty segment as lost records: the roll to it completed, but the batches before it never reached the disk.
             if !holds_nothing(self.dir, base_offset, size_bytes)? {
-                self.cuts.push(LogTruncation {
+                self.truncations.push(LogTruncation {
                     path: self.path_of(base_offset),
                     position: FilePosition::ZERO,
                     offset: log_end_offset,
@@ -438,7 +440,7 @@ impl Recovery<'_> {
         };
         let expected = log_start_offset.max(self.evicted_end());
         if first_segment > expected {
-            self.cuts.push(LogTruncation {
+            self.truncations.push(LogTruncation {
                 path: self.dir.to_owned(),
                 position: FilePosition::ZERO,
                 offset: first_segment,
@@ -448,7 +450,7 @@ impl Recovery<'_> {
             return Ok(first_segment);
         }
         if replay.end.next_offset < log_start_offset {
-            self.cuts.push(LogTruncation {
+            self.truncations.push(LogTruncation {
                 path: self.path_of(replay.last_segment),
                 position: replay.end.position,
                 offset: replay.end.next_offset,
@@ -473,7 +475,7 @@ impl Recovery<'_> {
         replay: &mut Replay,
     ) -> Result<(), FileError> {
         let log_end_offset = replay.end.next_offset;
-        let first_gone = if self.cuts.is_empty() {
+        let first_gone = if self.truncations.is_empty() {
             log_end_offset.plus(1)
         } else {
             log_end_offset

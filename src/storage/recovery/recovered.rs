@@ -30,7 +30,7 @@ pub struct Recovered {
     pub recovery_point: RecoveryPoint,
     pub bytes_scanned: u64,
     /// The truncations that recovery made.
-    pub cuts: Vec<LogTruncation>,
+    pub truncations: Vec<LogTruncation>,
     /// The number of segments whose indexes were rebuilt because they were damaged or missing.
     pub indexes_rebuilt: usize,
     pub damaged: Vec<DamagedSegment>,
@@ -48,14 +48,14 @@ impl Recovered {
         self.is_cut_short
             || !self.damaged.is_empty()
             || self
-                .cuts
+                .truncations
                 .iter()
                 .any(|it| !matches!(it.reason, TruncationReason::BadBatch(_)))
     }
 
     /// The first offset below the log end that is missing or damaged.
     pub fn damaged_from(&self) -> Option<Offset> {
-        let missing = self.cuts.iter().filter_map(|it| match it.reason {
+        let missing = self.truncations.iter().filter_map(|it| match it.reason {
             TruncationReason::Missing { expected } => Some(expected),
             _ => None,
         });
@@ -128,14 +128,14 @@ pub struct LogTruncation {
 
 impl LogTruncation {
     /// Logs each truncation of one recovery. `is_unfinished` says that a crash explains them all.
-    pub(super) fn report_all(cuts: &[Self], is_unfinished: bool) {
+    pub(super) fn report_all(truncations: &[Self], is_unfinished: bool) {
         for Self {
             path,
             position,
             offset,
             dropped_bytes,
             reason,
-        } in cuts
+        } in truncations
         {
             let path = path.display();
             if is_unfinished {

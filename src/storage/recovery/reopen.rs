@@ -82,7 +82,7 @@ impl ClosedLog {
             leader_epochs: start.epochs,
             recovery_point: point,
             bytes_scanned: 0,
-            cuts: Vec::new(),
+            truncations: Vec::new(),
             indexes_rebuilt: 0,
             damaged: Vec::new(),
             distrust: None,

@@ -93,7 +93,7 @@ impl TestPartition {
             headers: vec![RecordBatchHeader::parse(&batch).unwrap()],
             head: batch.into(),
             chunks: Vec::new(),
-            makes_way: false,
+            is_low_priority: false,
         })
     }
 }

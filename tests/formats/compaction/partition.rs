@@ -202,7 +202,7 @@ pub fn copy_of(dir: &Path) -> tempfile::TempDir {
 
 pub fn recovered(dir: &Path) -> Recovered {
     let recovered = recover(dir, id(), &RULES).unwrap();
-    assert_eq!(recovered.cuts, []);
+    assert_eq!(recovered.truncations, []);
     assert_eq!(recovered.damaged, []);
     recovered
 }

@@ -86,7 +86,7 @@ fn an_empty_segment_within_the_log_costs_no_record() {
                 "  {abandoned:?}, stopped {is_stopped}, short indexes {is_short}, no checkpoint {is_lost}"
             );
             let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
-            assert_eq!(recovered.cuts, []);
+            assert_eq!(recovered.truncations, []);
             assert_eq!(recovered.damaged, []);
             assert_eq!(recovered.distrust.is_some(), is_lost);
             assert_fits(&recovered, &writer);
@@ -121,7 +121,7 @@ fn deleting_records_before_an_abandoned_segment_keeps_the_later_records() {
             .first()
             .map_or(recovered.active.base_offset, |it| it.base_offset);
         assert_eq!(first, writer.segments[segment].base_offset);
-        assert_eq!(recovered.cuts, []);
+        assert_eq!(recovered.truncations, []);
     });
 }
 
@@ -140,7 +140,7 @@ fn an_empty_segment_at_the_logs_end_is_where_it_continues() {
             fs::remove_file(writer.dir().join(CHECKPOINT_FILE)).unwrap();
         }
         let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
-        assert_eq!(recovered.cuts, []);
+        assert_eq!(recovered.truncations, []);
         assert_fits(&recovered, &writer);
     });
 }
@@ -164,7 +164,7 @@ fn an_empty_segment_after_a_torn_tail_is_not_data_loss() {
         writer.write_all();
         fs::write(writer.dir().join(log_name(rolled)), vec![0; 100_000]).unwrap();
         let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
-        assert_eq!(recovered.cuts, []);
+        assert_eq!(recovered.truncations, []);
         assert_eq!(recovered.log_end_offset, end);
         assert!(!writer.dir().join(log_name(rolled)).exists());
     });

@@ -121,7 +121,7 @@ fn a_crash_leaves_a_prefix_that_reaches_the_recovery_point() {
                 "  {} of {} bytes, cuts {:?}",
                 writer.log_bytes().len(),
                 crash.bytes(),
-                recovered.cuts
+                recovered.truncations
             );
             assert!(recovered.log_end_offset >= point.offset);
             assert_eq!(recovered.distrust, None);
@@ -133,7 +133,7 @@ fn a_crash_leaves_a_prefix_that_reaches_the_recovery_point() {
             assert_eq!(epochs, writer.epochs);
 
             let again = recover(writer.dir(), partition(), &RULES).unwrap();
-            assert_eq!(again.cuts, [], "nothing is left to cut");
+            assert_eq!(again.truncations, [], "nothing is left to cut");
             assert_fits(&again, &writer);
             writer.resume_from(again);
         }
@@ -151,7 +151,10 @@ fn a_lost_or_damaged_state_file_costs_time_and_no_record() {
             println!("  damaged {damaged:?}");
             let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
             assert_eq!(
-                (recovered.cuts.as_slice(), recovered.damaged.as_slice()),
+                (
+                    recovered.truncations.as_slice(),
+                    recovered.damaged.as_slice()
+                ),
                 ([].as_slice(), [].as_slice())
             );
             assert_fits(&recovered, &writer);
@@ -188,7 +191,7 @@ fn a_new_partition_is_empty_and_needs_no_file() {
     assert_eq!(
         (
             recovered.sealed.len(),
-            recovered.cuts.len(),
+            recovered.truncations.len(),
             recovered.distrust
         ),
         (0, 0, None)
@@ -252,7 +255,12 @@ fn damage_below_the_recovery_point_truncates_the_log_there() {
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[100] ^= 1;
     std::fs::write(&path, bytes).unwrap();
-    assert_eq!(recover(writer.dir(), partition(), &RULES).unwrap().cuts, []);
+    assert_eq!(
+        recover(writer.dir(), partition(), &RULES)
+            .unwrap()
+            .truncations,
+        []
+    );
 
     std::fs::remove_file(writer.dir().join(CHECKPOINT_FILE)).unwrap();
     let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
@@ -260,7 +268,7 @@ fn damage_below_the_recovery_point_truncates_the_log_there() {
         recovered.distrust,
         Some(Distrust::Checkpoint(CheckpointDamage::Missing))
     );
-    let first = &recovered.cuts[0];
+    let first = &recovered.truncations[0];
     assert_eq!(
         (&first.path, first.position.0, first.offset),
         (&path, 0, second)
@@ -273,7 +281,7 @@ fn damage_below_the_recovery_point_truncates_the_log_there() {
         "{first:?}"
     );
     assert!(matches!(
-        recovered.cuts[1].reason,
+        recovered.truncations[1].reason,
         TruncationReason::NotContinuous { .. }
     ));
     assert_eq!(recovered.log_end_offset, second);
@@ -307,14 +315,18 @@ fn a_log_that_lost_its_files_continues_after_its_old_end_offset() {
         (end, end)
     );
     assert_eq!(
-        recovered.cuts[0].reason,
+        recovered.truncations[0].reason,
         TruncationReason::Missing {
             expected: Offset(0)
         }
     );
     let again = recover(writer.dir(), partition(), &RULES).unwrap();
     assert_eq!(
-        (again.log_end_offset, again.cuts.len(), again.distrust),
+        (
+            again.log_end_offset,
+            again.truncations.len(),
+            again.distrust
+        ),
         (end, 0, None)
     );
 }
@@ -378,7 +390,7 @@ fn segments_below_the_log_start_are_removed_and_the_start_stays() {
         recovered.sealed[0].base_offset,
         writer.segments[2].base_offset
     );
-    assert!(recovered.cuts.is_empty());
+    assert!(recovered.truncations.is_empty());
     assert_eq!(
         recovered.leader_epochs.entries()[0].start_offset,
         writer.log_start_offset
@@ -401,13 +413,13 @@ fn a_log_that_ends_below_its_start_continues_empty_at_its_start() {
         (writer.log_start_offset, writer.log_start_offset)
     );
     assert!(matches!(
-        recovered.cuts.last().unwrap().reason,
+        recovered.truncations.last().unwrap().reason,
         TruncationReason::BelowLogStart { .. }
     ));
     assert_eq!(recovered.active.base_offset, writer.log_start_offset);
     let again = recover(writer.dir(), partition(), &RULES).unwrap();
     assert_eq!(
-        (again.log_end_offset, again.cuts.len()),
+        (again.log_end_offset, again.truncations.len()),
         (writer.log_start_offset, 0)
     );
 }

@@ -151,7 +151,7 @@ impl ClusterClients {
             member.node.0,
             Uuid::from_u128(member.directory.0),
         );
-        let code = if member.seat == QuorumRole::Voter {
+        let code = if member.role == QuorumRole::Voter {
             let request = RemoveRaftVoterRequest::default()
                 .with_cluster_id(None)
                 .with_voter_id(id)

@@ -287,7 +287,7 @@ impl Stage {
         let is_member = |view: &ClusterView| {
             nodes
                 .member(view.node)
-                .is_some_and(|it| it.directory == view.directory && it.seat != QuorumRole::Learner)
+                .is_some_and(|it| it.directory == view.directory && it.role != QuorumRole::Learner)
         };
         let agrees = |view: &ClusterView| {
             view.leader.is_some()

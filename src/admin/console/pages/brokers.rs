@@ -140,7 +140,7 @@ pub(super) fn rows(
             quorum: if controller(view) == Some(node) {
                 "controller"
             } else {
-                member.seat.name()
+                member.role.name()
             },
             image_version: view.progress(node).map(|progress| progress.matched),
             peer_address: member.address.to_string(),

@@ -24,11 +24,11 @@ struct Pair {
 }
 
 fn start(directory: DirectoryId) -> Quorum {
-    let member = |directory: DirectoryId, seat| Member {
+    let member = |directory: DirectoryId, role| Member {
         node: NodeId(directory.0 as i32),
         directory,
         address: HostPort::parse("node.example:9093").unwrap(),
-        seat,
+        role,
         may_vote: true,
     };
     let members = [

@@ -16,7 +16,7 @@ use corelog_metadata::{
     ClusterId, ClusterLevel, IsrChange, Loss, MetadataImage, MetadataRecord, NodeRecord, Partition,
     PartitionRequest, Registration, RequestedChange,
 };
-use corelog_peer::replication_message::{Cut, Position, Span};
+use corelog_peer::replication_message::{Position, Span, Truncation};
 
 pub const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -322,7 +322,7 @@ impl Cluster {
             divergence::judge(&theirs.epochs, held, position, is_eligible),
             purpose,
         ) {
-            (Verdict::Cut(Cut::Diverged(end)), Subscribe::EpochEnd(epoch)) => {
+            (Verdict::Truncate(Truncation::Diverged(end)), Subscribe::EpochEnd(epoch)) => {
                 self.replica_mut(node).stream.leader_epoch_end = Some(end);
                 note!(
                     self,
@@ -330,8 +330,12 @@ impl Cluster {
                     end.offset
                 );
             }
-            (Verdict::Cut(Cut::Diverged(common)), _) => self.remove(node, Cause::Diverged(common)),
-            (Verdict::Cut(Cut::StartOver(at)), _) => self.remove(node, Cause::LeaderStartsAt(at)),
+            (Verdict::Truncate(Truncation::Diverged(common)), _) => {
+                self.remove(node, Cause::Diverged(common))
+            }
+            (Verdict::Truncate(Truncation::StartOver(at)), _) => {
+                self.remove(node, Cause::LeaderStartsAt(at))
+            }
             (Verdict::LeaderLacks(from), _) => self.report_damage(leader, from.max(theirs.start)),
             (Verdict::Prefix, Subscribe::CheckThenWithdraw) => {
                 self.report_damage(node, facts.log.start)
@@ -423,16 +427,16 @@ impl Cluster {
         (replica.log, replica.stream) = (log, Stream::default());
     }
 
-    fn ask(&mut self, from: NodeId, wish: RequestedChange) {
+    fn ask(&mut self, from: NodeId, change: RequestedChange) {
         let request = PartitionRequest {
             partition: ID,
             from,
             broker_epoch: BrokerEpoch(1),
             leader_epoch: self.state.leader_epoch,
-            wish,
+            change,
         };
         if let Some(state) = request.grant(&self.state, self.image.nodes()) {
-            note!(self, "{from}: {}", describe(&request.wish, &state));
+            note!(self, "{from}: {}", describe(&request.change, &state));
             self.set_state(state);
         }
     }
@@ -479,7 +483,7 @@ impl Cluster {
 
 fn describe(request: &RequestedChange, granted: &Partition) -> String {
     match request {
-        RequestedChange::Stand(end) => format!("reports its log end {}", end.offset),
+        RequestedChange::ReportLogEnd(end) => format!("reports its log end {}", end.offset),
         RequestedChange::ElectUnclean => "asks for an unclean election".into(),
         RequestedChange::Withdraw(_) | RequestedChange::Forfeit => "withdraws".into(),
         RequestedChange::RaiseStart(start) => format!("raises the log start offset to {start}"),

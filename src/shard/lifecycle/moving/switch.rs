@@ -129,7 +129,7 @@ impl Switcher {
             from: me,
             broker_epoch: image.nodes().serving_epoch(me).filter(|_| is_steady)?,
             leader_epoch: state.leader_epoch,
-            wish: RequestedChange::HandOver(me),
+            change: RequestedChange::TransferLeadership(me),
         })
     }
 

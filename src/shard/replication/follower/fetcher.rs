@@ -29,7 +29,8 @@ use corelog_partition::recovery::step::Action;
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::replication_message::{
-    Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
+    FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, Truncation,
+    wants_receipt,
 };
 use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Target, UntilEnd};
 use corelog_storage::replicated_run::ReplicatedRun;
@@ -314,7 +315,7 @@ impl ReplicaFetcher {
             let replica = partition.replica();
             let (end, offset) = (replica.log_end(), replica.high_watermark());
             if offset < end.offset {
-                let truncation = Cut::Diverged(LogEnd { offset, ..end });
+                let truncation = Truncation::Diverged(LogEnd { offset, ..end });
                 self.parts
                     .truncations
                     .on_leader_request(&partition, truncation);
@@ -333,7 +334,7 @@ impl ReplicaFetcher {
             let delivery = inbox.delivery().await?;
             for &(ticket, item) in &delivery {
                 match item {
-                    FromLeader::Cut(truncation) => self.on_truncation(ticket, truncation),
+                    FromLeader::Truncate(truncation) => self.on_truncation(ticket, truncation),
                     FromLeader::Batches {
                         size_bytes,
                         run_bytes,
@@ -378,7 +379,7 @@ impl ReplicaFetcher {
         }
     }
 
-    fn on_truncation(&self, ticket: Ticket, truncation: Cut) {
+    fn on_truncation(&self, ticket: Ticket, truncation: Truncation) {
         let Some((partition, is_answer)) = self.with(ticket, |subscription| {
             (
                 subscription.partition().clone(),
@@ -393,7 +394,7 @@ impl ReplicaFetcher {
             .expect("the subscription was just found")
             .end(&self.parts.replies);
         match truncation {
-            Cut::Diverged(end) if is_answer => {
+            Truncation::Diverged(end) if is_answer => {
                 partition.replication().set_leader_epoch_end(end);
                 self.due.enqueue(ticket.partition);
             }
@@ -502,7 +503,7 @@ mod tests {
                 fetcher.on_heartbeat();
                 std::iter::from_fn(|| fetcher.due.take()).find_map(|id| {
                     match fetcher.next_item(id)? {
-                        (_, FromFollower::AskRefill(span)) => Some(span.from),
+                        (_, FromFollower::RequestRepair(span)) => Some(span.from),
                         _ => None,
                     }
                 })

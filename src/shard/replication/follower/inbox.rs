@@ -53,7 +53,7 @@ struct Announced {
     ticket: Ticket,
     size_bytes: usize,
     run_bytes: usize,
-    makes_way: bool,
+    is_low_priority: bool,
 }
 
 impl Announced {
@@ -90,13 +90,13 @@ impl Inbox {
             FromLeader::Batches {
                 size_bytes: size_bytes @ 1..,
                 run_bytes,
-                makes_way,
+                is_low_priority,
                 ..
             } => Some(Announced {
                 ticket,
                 size_bytes: size_bytes as usize,
                 run_bytes: run_bytes as usize,
-                makes_way,
+                is_low_priority,
             }),
             _ => None,
         });
@@ -133,7 +133,7 @@ impl Inbox {
                 headers,
                 head,
                 chunks: Vec::new(),
-                makes_way: item.makes_way,
+                is_low_priority: item.is_low_priority,
             })));
         }
         let (ticket, mut run) = match begun {
@@ -150,14 +150,14 @@ impl Inbox {
             &mut self.inflow,
             &self.chunks,
             item.size_bytes,
-            item.makes_way,
+            item.is_low_priority,
         )
         .await?;
         if run.missing_bytes() > 0 {
             self.begun = Some((ticket, run));
             return Ok(None);
         }
-        Ok(Some(run.finish(item.makes_way)))
+        Ok(Some(run.finish(item.is_low_priority)))
     }
 
     async fn small(&mut self) -> Result<Bytes, StreamEnd> {
@@ -213,7 +213,7 @@ mod tests {
             let item = FromLeader::Batches {
                 size_bytes,
                 run_bytes,
-                makes_way: true,
+                is_low_priority: true,
                 high_watermark: Offset::ZERO,
             };
             let delivery: Delivery = vec![(

@@ -44,7 +44,7 @@ impl PartialRun {
         inflow: &mut Inflow,
         pool: &ChunkPool,
         size_bytes: usize,
-        makes_way: bool,
+        is_low_priority: bool,
     ) -> Result<(), StreamEnd> {
         let later_bytes = self.missing_bytes - size_bytes;
         let from = self.head.len();
@@ -53,7 +53,7 @@ impl PartialRun {
         self.check.add(&self.head[from..]);
         self.missing_bytes -= self.head.len() - from;
 
-        let chunk_bytes = if makes_way {
+        let chunk_bytes = if is_low_priority {
             PACED_CHUNK_BYTES
         } else {
             CHUNK_BYTES_MAX
@@ -75,12 +75,12 @@ impl PartialRun {
         Ok(())
     }
 
-    pub fn finish(self, makes_way: bool) -> Result<ReplicatedRun, BadRun> {
+    pub fn finish(self, is_low_priority: bool) -> Result<ReplicatedRun, BadRun> {
         Ok(ReplicatedRun {
             headers: self.check.finish()?,
             head: self.head.into(),
             chunks: self.chunks,
-            makes_way,
+            is_low_priority,
         })
     }
 }

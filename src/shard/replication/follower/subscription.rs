@@ -116,7 +116,7 @@ impl Subscription {
         partition.report_damage(from, context);
     }
 
-    /// Whether the leader's `Cut::Diverged` only answers a question, and orders no truncation.
+    /// Whether the leader's `Truncation::Diverged` only answers a question, and orders no truncation.
     pub fn asks_for_epoch_end(&self) -> bool {
         matches!(self.purpose, Subscribe::EpochEnd(_))
     }
@@ -131,7 +131,7 @@ impl Subscription {
                 })
             }
             Subscribe::EpochEnd(epoch) => FromFollower::Subscribe(divergence::past_end_of(epoch)),
-            Subscribe::Repair(span) => FromFollower::AskRefill(span),
+            Subscribe::Repair(span) => FromFollower::RequestRepair(span),
         }
     }
 

@@ -32,11 +32,11 @@ impl AlterPartitionQueue {
         partition: TopicPartition,
         state: &Partition,
         nodes: &Nodes,
-        wish: Option<RequestedChange>,
+        change: Option<RequestedChange>,
     ) {
         let from = self.context.me();
-        match wish.zip(nodes.serving_epoch(from)) {
-            Some((wish, broker_epoch)) => {
+        match change.zip(nodes.serving_epoch(from)) {
+            Some((change, broker_epoch)) => {
                 self.wanted.borrow_mut().insert(
                     partition,
                     PartitionRequest {
@@ -44,7 +44,7 @@ impl AlterPartitionQueue {
                         from,
                         broker_epoch,
                         leader_epoch: state.leader_epoch,
-                        wish,
+                        change,
                     },
                 );
                 self.added.raise();
@@ -57,12 +57,12 @@ impl AlterPartitionQueue {
     pub async fn run(self: Rc<Self>) {
         loop {
             self.added.wait().await;
-            let petitions: Vec<_> = self.wanted.take().into_values().collect();
-            if !petitions.is_empty() {
+            let requests: Vec<_> = self.wanted.take().into_values().collect();
+            if !requests.is_empty() {
                 let _gone = self
                     .context
                     .controller()
-                    .ask(|reply| ControllerCommand::Petitions { petitions, reply })
+                    .ask(|reply| ControllerCommand::AlterPartitions { requests, reply })
                     .await;
             }
         }

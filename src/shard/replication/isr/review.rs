@@ -143,7 +143,9 @@ impl IsrReview {
             Some(RequestedChange::Withdraw(_)) if !self.transfers.may_withdraw(partition) => {
                 as_leader
             }
-            Some(RequestedChange::Stand(_)) if !standing::is_counted_on(state, context.me()) => {
+            Some(RequestedChange::ReportLogEnd(_))
+                if !standing::is_counted_on(state, context.me()) =>
+            {
                 note_missed_batches(partition, image);
                 step.request
             }

@@ -209,7 +209,7 @@ impl LeadershipTransfers {
                 .map_or(to, |(node, _)| node),
             _ => self.context.me(),
         };
-        Some(RequestedChange::HandOver(successor))
+        Some(RequestedChange::TransferLeadership(successor))
     }
 
     /// Whether this replica may ask to leave the ISR now. A leader first transfers leadership, because it might otherwise go on leading after
@@ -389,7 +389,7 @@ mod tests {
 
     fn report(shard: &TestShard, partition: &Rc<HostedPartition>, node: i32, durable: Offset) {
         let id = SubscriptionId {
-            life: BrokerEpoch(1),
+            broker_epoch: BrokerEpoch(1),
             number: 0,
         };
         let now = shard.parts.context.clock().monotonic();
@@ -425,7 +425,9 @@ mod tests {
                     .zip(successors)
                 {
                     executor::sleep(time).await;
-                    let requested_change = successor.map(NodeId).map(RequestedChange::HandOver);
+                    let requested_change = successor
+                        .map(NodeId)
+                        .map(RequestedChange::TransferLeadership);
                     assert_eq!(
                         transfers.requested_change(&partition, state),
                         requested_change,

@@ -23,7 +23,7 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_partition::replication::window::PriorityClass;
-use corelog_peer::replication_message::{Cut, Span, Ticket};
+use corelog_peer::replication_message::{Span, Ticket, Truncation};
 
 /// The most throttled partitions that are compared before each run. The queue rotates, so a few
 /// runs find the lowest rank among thousands.
@@ -232,7 +232,7 @@ impl CatchUp {
             Some(run) => run,
             None if from < base => {
                 self.subscriptions
-                    .send_truncation(ticket, Cut::StartOver(base));
+                    .send_truncation(ticket, Truncation::StartOver(base));
                 return Ok(());
             }
             None => {
@@ -288,7 +288,7 @@ impl CatchUp {
                 remote_log_with(&self.context.newest_image(), ticket.partition, from)
         {
             self.subscriptions
-                .send_truncation(ticket, Cut::Evicted(pointer.end));
+                .send_truncation(ticket, Truncation::Evicted(pointer.end));
         }
     }
 }

@@ -20,7 +20,7 @@ use corelog_io::{archive, executor};
 use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::PriorityClass;
-use corelog_peer::replication_message::{Cut, FromFollower, Report, Ticket};
+use corelog_peer::replication_message::{FromFollower, Report, Ticket, Truncation};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 use corelog_writer::disk_guard::Room;
 
@@ -85,7 +85,7 @@ impl FollowerConnection {
             && subscriptions.room() == Room::Free
             && let Some(ticket) = subscriptions.with(id, |subscription, _| subscription.ticket())
         {
-            subscriptions.send_truncation(ticket, Cut::Recopy);
+            subscriptions.send_truncation(ticket, Truncation::Recopy);
         }
     }
 
@@ -146,7 +146,7 @@ impl FollowerConnection {
                 self.catch_up.cancel_repair(ticket.partition);
                 self.subscriptions.subscribe(ticket, position);
             }
-            FromFollower::AskRefill(span) => {
+            FromFollower::RequestRepair(span) => {
                 self.subscriptions.cancel(ticket.partition);
                 self.catch_up.request_repair(ticket, span);
             }

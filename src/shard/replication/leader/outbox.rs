@@ -10,7 +10,9 @@ use bytes::Bytes;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_partition::replication::window::PriorityClass;
-use corelog_peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+use corelog_peer::replication_message::{
+    Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, Truncation,
+};
 use corelog_storage::reading::byte_run::ByteRun;
 
 /// A message stops taking items from a queue once it has at least this many bytes from that queue. While a queue holds this many bytes, the
@@ -49,7 +51,7 @@ enum Item {
         run_bytes: u32,
         high_watermark: Offset,
     },
-    Cut(Cut),
+    Truncate(Truncation),
 }
 
 /// One message, and the batches that follow it.
@@ -94,8 +96,8 @@ impl Outbox {
         }
     }
 
-    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
-        self.push_live(ticket, Item::Cut(truncation));
+    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Truncation) {
+        self.push_live(ticket, Item::Truncate(truncation));
     }
 
     pub fn take(&mut self, backlog: Pace) -> Message {
@@ -137,7 +139,7 @@ impl Queue {
     }
 
     /// Moves queued items into `message` and returns the number of bytes moved. Without `part_bytes`, it takes whole items until it reaches
-    /// `MESSAGE_BYTES`. With `part_bytes`, it takes items or parts of items up to that size, and flags them as low priority (`makes_way`).
+    /// `MESSAGE_BYTES`. With `part_bytes`, it takes items or parts of items up to that size, and flags them as low priority (`is_low_priority`).
     fn take_into(&mut self, message: &mut Message, part_bytes: Option<usize>) -> usize {
         let mut taken_bytes = 0;
         while taken_bytes < part_bytes.unwrap_or(MESSAGE_BYTES)
@@ -161,13 +163,18 @@ impl Item {
     fn unsent_bytes(&self) -> usize {
         match self {
             Self::Batches { unsent, .. } => unsent.len(),
-            Self::Cut(_) => 0,
+            Self::Truncate(_) => 0,
         }
     }
 
-    fn take(&mut self, size_bytes: usize, makes_way: bool, batches: &mut Vec<Bytes>) -> FromLeader {
+    fn take(
+        &mut self,
+        size_bytes: usize,
+        is_low_priority: bool,
+        batches: &mut Vec<Bytes>,
+    ) -> FromLeader {
         match *self {
-            Self::Cut(truncation) => FromLeader::Cut(truncation),
+            Self::Truncate(truncation) => FromLeader::Truncate(truncation),
             Self::Batches {
                 ref mut unsent,
                 run_bytes,
@@ -177,7 +184,7 @@ impl Item {
                 FromLeader::Batches {
                     size_bytes: size_bytes as u32,
                     run_bytes,
-                    makes_way,
+                    is_low_priority,
                     high_watermark,
                 }
             }
@@ -221,7 +228,7 @@ mod tests {
                 size_bytes as usize / UNIT_BYTES,
                 run_bytes as usize / UNIT_BYTES,
             ),
-            FromLeader::Cut(_) => unreachable!("none is pushed"),
+            FromLeader::Truncate(_) => unreachable!("none is pushed"),
         };
         let items: Vec<_> = delivery.into_iter().map(item).collect();
         let announced = items

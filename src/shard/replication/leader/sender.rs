@@ -10,7 +10,7 @@ use corelog_partition::followers::ProbeRound;
 use corelog_partition::replication::probes::{Probed, Probes};
 use corelog_partition::replication::receipts::Receipts;
 use corelog_partition::replication::window::{PriorityClass, Window};
-use corelog_peer::replication_message::{Cut, Report, Ticket, wants_receipt};
+use corelog_peer::replication_message::{Report, Ticket, Truncation, wants_receipt};
 use corelog_storage::reading::byte_run::ByteRun;
 
 /// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
@@ -61,7 +61,7 @@ impl Sender {
             .push_batches(ticket, priority, run, high_watermark);
     }
 
-    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
+    pub fn push_truncation(&mut self, ticket: Ticket, truncation: Truncation) {
         self.outbox.push_truncation(ticket, truncation);
     }
 

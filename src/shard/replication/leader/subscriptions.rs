@@ -30,7 +30,7 @@ use corelog_partition::recovery::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
 use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::Identity;
-use corelog_peer::replication_message::{Cut, Position, Ticket};
+use corelog_peer::replication_message::{Position, Ticket, Truncation};
 use corelog_writer::disk_guard::Room;
 
 pub struct Subscriptions {
@@ -153,13 +153,13 @@ impl Subscriptions {
             Verdict::LeaderLacks(from) => {
                 partition.report_damage(from.max(start), &self.context);
             }
-            Verdict::Cut(truncation) => self.send_truncation(ticket, truncation),
+            Verdict::Truncate(truncation) => self.send_truncation(ticket, truncation),
             Verdict::Prefix if frees_space => {
                 let kept = LogEnd {
                     offset: start,
                     ..position.end
                 };
-                self.send_truncation(ticket, Cut::Diverged(kept));
+                self.send_truncation(ticket, Truncation::Diverged(kept));
             }
             Verdict::Prefix => {
                 self.known_commits
@@ -204,9 +204,9 @@ impl Subscriptions {
         let is_replica = node != self.context.me()
             && image.partition(ticket.partition)?.replicas.contains(&node);
         // Match the broker epoch, not the incarnation. One process can have several epochs: it registers again if it got no response.
-        let life = image.nodes().broker(node)?.epoch;
-        (is_replica && Some(life) == self.follower.epoch).then_some(SubscriptionId {
-            life,
+        let broker_epoch = image.nodes().broker(node)?.epoch;
+        (is_replica && Some(broker_epoch) == self.follower.epoch).then_some(SubscriptionId {
+            broker_epoch,
             number: ticket.number,
         })
     }
@@ -224,7 +224,7 @@ impl Subscriptions {
     }
 
     /// Ends the subscription, and tells the follower to truncate its log.
-    pub fn send_truncation(&self, ticket: Ticket, mut truncation: Cut) {
+    pub fn send_truncation(&self, ticket: Ticket, mut truncation: Truncation) {
         if let Some(partition) = self.table.get(ticket.partition)
             && partition.has_evicted()
         {
@@ -237,30 +237,34 @@ impl Subscriptions {
 
     /// Adjusts `truncation` for a leader that has deleted uploaded segments from its disk. Without that, the follower could conclude that those
     /// records are gone from the log, or expect to get them from the leader instead of the remote store.
-    fn allow_for_eviction(&self, partition: &HostedPartition, truncation: Cut) -> Cut {
+    fn allow_for_eviction(
+        &self,
+        partition: &HostedPartition,
+        truncation: Truncation,
+    ) -> Truncation {
         let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
         let local_start = match truncation {
-            Cut::StartOver(local_start) => local_start,
-            Cut::Refill(from) if are_all_upgraded && from < partition.evicted_end() => {
+            Truncation::StartOver(local_start) => local_start,
+            Truncation::Repair(from) if are_all_upgraded && from < partition.evicted_end() => {
                 partition.evicted_end()
             }
             _ => return truncation,
         };
         let starts = partition.replication().local_starts();
         if !are_all_upgraded {
-            // The follower may run an older release that does not know `Cut::Unavailable`. Record that it lacks the records below `local_start`,
+            // The follower may run an older release that does not know `Truncation::Unavailable`. Record that it lacks the records below `local_start`,
             // because it can continue only once the log start offset has reached that offset.
             starts.set(self.follower.node, FollowerStart::Reported(local_start));
         } else {
             starts.set(self.follower.node, FollowerStart::Detached);
             if partition.is_prefix_unavailable(&self.context) {
-                return Cut::Unavailable(local_start);
+                return Truncation::Unavailable(local_start);
             }
         }
         partition
             .reset()
             .hold_eviction(local_start, self.context.clock().monotonic());
-        Cut::Evicted(local_start)
+        Truncation::Evicted(local_start)
     }
 
     pub fn send_live(&self, id: TopicPartition) -> LiveStep {

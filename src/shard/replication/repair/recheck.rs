@@ -82,7 +82,7 @@ impl Rechecks {
             partition.set_repair_state(first, Some(RepairState::Lost));
             progress.failure_count += 1;
             if progress.failure_count == FAILURES_TO_CONFIRM {
-                context.metrics().count(Counter::DamagedCopies, 1);
+                context.metrics().count(Counter::DamagedReplicas, 1);
                 tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, from = %first, "the only replica is damaged; restart the broker to drop the damaged batches");
             }
         }

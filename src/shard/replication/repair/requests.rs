@@ -12,7 +12,7 @@ use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_partition::recovery::bounds;
 use corelog_partition::recovery::facts::{Facts, Metadata};
-use corelog_peer::replication_message::{Cut, Span, Ticket};
+use corelog_peer::replication_message::{Span, Ticket, Truncation};
 
 #[derive(Default)]
 pub struct RepairRequests {
@@ -28,7 +28,7 @@ struct Asked {
 
 pub enum Checked {
     InPart,
-    Wholly(Ticket, Cut),
+    Wholly(Ticket, Truncation),
 }
 
 impl RepairRequests {
@@ -77,12 +77,12 @@ impl RepairRequests {
             // The follower may have the last copy of the earlier records, so it gets no proof.
             self.cancel(id);
             let start = backlog::first_offset(partition);
-            return Ok(Checked::Wholly(ticket, Cut::StartOver(start)));
+            return Ok(Checked::Wholly(ticket, Truncation::StartOver(start)));
         }
         let from = sound_to.max(backlog::first_offset(partition));
         if from >= span.end.min(partition.replica().log().end().offset) {
             self.cancel(id);
-            return Ok(Checked::Wholly(ticket, Cut::Refill(span.from)));
+            return Ok(Checked::Wholly(ticket, Truncation::Repair(span.from)));
         }
         // Start at the leader's batch that holds `from`. The logs may have diverged, so the follower's batch boundary may lie inside that batch.
         let from = if from == span.from {

@@ -80,7 +80,7 @@ impl Copier<'_> {
     async fn copy(&self, source: &[u8], batch: &mut LetterBatch<'_>) {
         let _slot = self.lookups.decompression_slot().await;
         let offered = offer_records(source, self.context.decompression_limits(), batch).await;
-        if let Err(RecordsError::Inflate(DecompressError::WindowTooLarge { .. })) = offered
+        if let Err(RecordsError::Decompress(DecompressError::WindowTooLarge { .. })) = offered
             && let Some((limits, _reservation)) =
                 self.context.reserve_large_decompression_limits().await
         {

@@ -95,8 +95,8 @@ fn a_tombstone_stays_until_all_replicas_are_in_sync_and_have_compacted_past_it()
         {
             let mut state = shard.parts.context.image().partition(id).unwrap().clone();
             (state.replicas, state.isr) = (both.into(), both[..isr_count].into());
-            let wish = RequestedChange::RaiseCompactedEnd(Offset(compacted_end));
-            shard.set_partition(id, &granted(id, state, wish)).await;
+            let change = RequestedChange::RaiseCompactedEnd(Offset(compacted_end));
+            shard.set_partition(id, &granted(id, state, change)).await;
             shard.parts.cleaner.round().await;
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);
         }

@@ -12,7 +12,7 @@ impl Intake {
     /// Appends replicated batches to a follower's log, now or once the log can take them. If that fails, the follower drops them and backs off.
     pub fn append_replicated(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: ReplicatedRun) {
         self.producer_memory.enforce();
-        partition.writer().set_paced(run.makes_way);
+        partition.writer().set_paced(run.is_low_priority);
         partition.parked().push_replicated(run);
         // Replicated batches, like coordinator records, may fill the disk further than producers may: up to `log.dirs.reserve.watermark`. So if all
         // disks are equally full, the leader rejects producers before a follower rejects replication.

@@ -193,7 +193,7 @@ impl TestLog {
         }
         assert_eq!(next, recovered.log_end_offset);
         let again = self.try_recover().unwrap();
-        assert_eq!((again.log_end_offset, again.cuts.len()), (next, 0));
+        assert_eq!((again.log_end_offset, again.truncations.len()), (next, 0));
         (next.0, lost)
     }
 

@@ -53,8 +53,8 @@ fn subscribe(
         node: FOLLOWER,
         directory: broker.directory,
         incarnation: broker.incarnation,
-        last_epoch: id.life,
-        epoch: Some(id.life),
+        last_epoch: id.broker_epoch,
+        epoch: Some(id.broker_epoch),
         address: broker.listeners[0].1.clone(),
         may_vote: true,
         levels: corelog_metadata::LevelSupport::UNANNOUNCED,
@@ -84,12 +84,12 @@ fn a_process_that_has_registered_twice_subscribes_with_its_second_broker_epoch()
     TestShard::run(async |shard| {
         let partition = replicated(&shard).await;
         let id = SubscriptionId {
-            life: BrokerEpoch(2),
+            broker_epoch: BrokerEpoch(2),
             number: 0,
         };
         let connection = subscribe(&shard, &partition, id, Offset::ZERO);
         assert!(!connection.subscriptions.has_active());
-        register(&shard, id.life).await;
+        register(&shard, id.broker_epoch).await;
         connection.on_heartbeat();
         assert!(connection.subscriptions.has_active());
     });
@@ -100,7 +100,7 @@ fn a_late_subscription_from_before_a_truncation_does_not_mark_the_leader_as_dama
     TestShard::run(async |shard| {
         let partition = replicated(&shard).await;
         let id = |number| SubscriptionId {
-            life: BrokerEpoch(1),
+            broker_epoch: BrokerEpoch(1),
             number,
         };
         subscribe(&shard, &partition, id(2), Offset::ZERO);
@@ -127,11 +127,14 @@ fn a_leader_with_too_few_replicas_takes_the_high_watermark_of_a_follower_with_th
         assert_eq!(partition.replica().durable_end(), Offset(3));
         // The first follower has a record that the leader lacks.
         for (number, follower_end, expected) in [(0, 4, 0), (1, 2, 2), (2, 1, 2), (3, 3, 3)] {
-            let life = BrokerEpoch(1);
+            let broker_epoch = BrokerEpoch(1);
             subscribe(
                 &shard,
                 &partition,
-                SubscriptionId { life, number },
+                SubscriptionId {
+                    broker_epoch,
+                    number,
+                },
                 Offset(follower_end),
             );
             shard.pass(1).await;
@@ -144,7 +147,7 @@ fn a_leader_with_too_few_replicas_takes_the_high_watermark_of_a_follower_with_th
 async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<FollowerConnection>) {
     let partition = replicated(shard).await;
     let id = SubscriptionId {
-        life: BrokerEpoch(1),
+        broker_epoch: BrokerEpoch(1),
         number: 0,
     };
     let connection = subscribe(shard, &partition, id, Offset::ZERO);
@@ -304,7 +307,7 @@ fn the_high_watermark_waits_for_a_heartbeat_unless_the_follower_has_consumers() 
         let (partition, connection) = followed(&shard).await;
         let sent_high_watermark = || match connection.next_message()?.delivery.last()? {
             (_, FromLeader::Batches { high_watermark, .. }) => Some(high_watermark.0),
-            (_, FromLeader::Cut(_)) => None,
+            (_, FromLeader::Truncate(_)) => None,
         };
         for (end, has_consumers) in [(1, false), (2, true)] {
             report(&connection, &partition, 0, None);

@@ -5,6 +5,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use corelog_base::config::properties_entries;
 use serde_norway::{Mapping, Value};
 
 use crate::input::spelling::{did_you_mean, nearest};
@@ -249,28 +250,17 @@ fn number(value: &Value) -> Option<f64> {
     (number.is_finite() && number >= 0.0).then_some(number)
 }
 
-/// Parses lines as `java.util.Properties` does: `=`, `:` or a space ends the name, and a backslash at the end continues the line.
+/// Parses a `.properties` text. Unlike Java, it refuses a line with only a name.
 fn property_lines(block: &str) -> Option<BTreeMap<String, String>> {
-    let mut properties = BTreeMap::new();
-    let mut lines = block.lines().map(str::trim_start);
-    while let Some(line) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut line = line.to_owned();
-        while line.ends_with('\\') {
-            line.pop();
-            line.push_str(lines.next().unwrap_or_default());
-        }
-        let (name, rest) = line.split_at(line.trim_end().find(['=', ':', ' ', '\t'])?);
-        let rest = rest.trim();
-        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start();
-        properties.insert(
-            name.to_owned(),
-            value.replace("\\:", ":").replace("\\=", "="),
-        );
-    }
-    Some(properties)
+    let has_separator =
+        |line: usize| (block.lines().nth(line - 1)).is_some_and(|text| text.contains(['=', ':']));
+    properties_entries(block)
+        .map(|entry| {
+            let entry = entry.ok()?;
+            (!entry.value.is_empty() || has_separator(entry.line))
+                .then_some((entry.name, entry.value))
+        })
+        .collect()
 }
 
 fn scalar(value: &Value) -> Option<String> {
@@ -369,6 +359,12 @@ mod tests {
             property_lines("acks all\nbootstrap.servers = a\\:1,\\\n   b:2\nclient.id=\n").unwrap();
         let values: Vec<_> = read.values().collect();
         assert_eq!(values, ["all", "a:1,b:2", ""]);
+    }
+
+    #[test]
+    fn an_escaped_backslash_does_not_swallow_the_next_property() {
+        let read = property_lines("client.id=bench\\\\\nlinger.ms=77\n").unwrap();
+        assert!(read.values().eq(["bench\\", "77"]), "{read:?}");
     }
 
     #[test]

@@ -83,7 +83,7 @@ pub use load::{LoadError, Loaded, Sources};
 pub use no_effect_settings::{KAFKA_METADATA_LEVEL, no_effect_setting};
 pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
-pub use properties::{decode as decode_text, parse_properties};
+pub use properties::{decode as decode_text, parse_properties, properties_entries};
 pub use providers::ConfigProviders;
 pub use quota_settings::mutation_burst_time;
 pub use registry_settings::{REGISTRY_TLS_NAME, REGISTRY_TOPIC, RegistryConfig};

@@ -84,7 +84,7 @@ struct Pages {
 impl AdminServer {
     /// Listens on `listener` and serves from a new thread. That thread inherits the caller's CPU affinity, so call this from a thread
     /// that is not pinned to a core. `schemas` adds the schema registry's metrics and pages.
-    pub fn start_with_registry(
+    pub fn start(
         listener: &HostPort,
         metrics: MetricsRegistry,
         readiness: Arc<Readiness>,
@@ -526,6 +526,7 @@ mod tests {
             ClusterWatch::default(),
             BrokerConfig::default(),
             1,
+            None,
         )
         .unwrap_err();
         assert!(error.to_string().contains(&taken.to_string()), "{error}");

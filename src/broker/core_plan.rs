@@ -23,7 +23,7 @@ pub struct CorePlan {
 impl CorePlan {
     /// Plans the cores of this process. If too little memory or too few file descriptors make `cores=auto` run fewer shards than the CPUs
     /// allow, the second result is a message that names that resource.
-    pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
+    pub fn of_process(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
         let (available, quota) = (executor::available_cores(), CpuQuota::in_force());
         let may_pin = may_pin(config, pod::is_in_pod());
         let plan = Self::new(config, &available, quota, may_pin, smt::physical_core)?;

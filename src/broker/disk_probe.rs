@@ -63,7 +63,7 @@ impl DiskProbe {
         } = self;
         let (log_dir, name) = log_dir.unzip();
         let health = cluster.disk_health();
-        let activity = health.new_activity_in(name.clone(), clock.clone());
+        let activity = health.new_activity(name.clone(), clock.clone());
         let mut may_create = true;
         loop {
             executor::sleep(interval).await;
@@ -74,7 +74,7 @@ impl DiskProbe {
             let is_in_cluster = cluster
                 .view()
                 .is_some_and(|view| view.image.nodes().members().count() > 1);
-            let idle_for = clock.monotonic().since(health.written_at_in(&name));
+            let idle_for = clock.monotonic().since(health.written_at(&name));
             // A write of log data shows that the disk works, so skip the probe after one, but only if it was very recent. Otherwise a hang could be
             // noticed a whole interval later.
             if !is_in_cluster || idle_for < interval / 4 {

@@ -157,7 +157,7 @@ impl Broker {
         let cluster = tls_stores::load(&config)?;
         let tls_reload = tls_stores::watch(&config, &cluster)?;
         let locks = DirectoryLocks::of_existing(&mut config)?;
-        let (plan, shortage) = CorePlan::with_shortage(&config)?;
+        let (plan, shortage) = CorePlan::of_process(&config)?;
         if let Some(shortage) = shortage {
             tracing::info!("cores: {}; {shortage}", plan.describe());
         } else if plan.quota.is_some() {
@@ -225,7 +225,7 @@ impl Broker {
             .map(|store| SchemaBackup::start(&config, &cluster, store, registry.as_ref()))
             .transpose()?;
         let admin = start_admin(&mut config, |listener| {
-            AdminServer::start_with_registry(
+            AdminServer::start(
                 listener,
                 metrics.clone(),
                 readiness.clone(),
@@ -348,7 +348,7 @@ pub enum StopError {
 
 /// Returns the number of shards of a broker with this config. Returns 1 if the config names a missing core, which would fail the startup.
 pub fn shard_count(config: &BrokerConfig) -> usize {
-    CorePlan::with_shortage(config).map_or(1, |(plan, _)| plan.shards.len())
+    CorePlan::of_process(config).map_or(1, |(plan, _)| plan.shards.len())
 }
 
 /// Starts the admin (metrics and health) listener. If its default port is in use, it takes a free port, so that several nodes can share a

@@ -33,7 +33,7 @@ use corelog_server::connection_rules::ConnectionRules;
 use corelog_shard::command::Message;
 use corelog_shard::context::{ShardLogDirs, ShardSetup};
 use corelog_shard::log_dir::LogDir;
-use corelog_shard::log_dirs::{LogDirIndex, LogDirs};
+use corelog_shard::log_dirs::LogDirs;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_shard::open_ring::OpenRing;
 use corelog_shard::router::Router;
@@ -97,14 +97,12 @@ pub async fn run(inputs: ShardInputs) {
         rings,
     };
     let setup = ShardSetup {
-        ring: None,
         controller: controller.clone(),
         cluster: inputs.cluster.clone(),
         image: inputs.image,
         router: Router::new(inputs.shard, inputs.shard_count, mesh.outbox),
         clock: inputs.clock,
         metrics: inputs.metrics.shard(inputs.shard),
-        log_dir: log_dirs.all.get(LogDirIndex::FIRST).clone(),
         config: inputs.config,
         cache_budget: inputs.cache_budget,
         memory: inputs.memory,
@@ -117,7 +115,7 @@ pub async fn run(inputs: ShardInputs) {
     setup
         .metrics
         .set_gauge(Gauge::DirectIo, are_all_direct.into());
-    let shard = Shard::start_in(setup, log_dirs, inputs.budgets, inputs.partitions);
+    let shard = Shard::start(setup, log_dirs, inputs.budgets, inputs.partitions);
     for (index, _) in shard.log_dirs().in_use() {
         // Spread the log directories' disk probes (periodic test writes) over the shards. On a hung disk, a probe occupies one of the few threads
         // that its shard has for blocking calls.

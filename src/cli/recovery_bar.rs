@@ -49,10 +49,13 @@ impl Found {
     fn add(&self, recovered: &Recovered) {
         let add = |to: &AtomicU64, count: u64| to.fetch_add(count, Ordering::Relaxed);
         add(&self.scanned_bytes, recovered.bytes_scanned);
-        add(&self.truncated_logs, u64::from(!recovered.cuts.is_empty()));
-        let dropped_bytes = recovered.cuts.iter().map(|cut| cut.dropped_bytes);
+        add(
+            &self.truncated_logs,
+            u64::from(!recovered.truncations.is_empty()),
+        );
+        let dropped_bytes = recovered.truncations.iter().map(|cut| cut.dropped_bytes);
         add(&self.truncated_bytes, dropped_bytes.sum());
-        if let Some(cut) = recovered.cuts.first() {
+        if let Some(cut) = recovered.truncations.first() {
             let mut shown = self
                 .truncations_shown
                 .lock()

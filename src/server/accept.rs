@@ -210,7 +210,7 @@ impl State {
                 }
             };
             let config = self.shard.config();
-            let Some(counted) = self.rules.per_ip.admit_with(
+            let Some(counted) = self.rules.per_ip.admit(
                 peer.ip(),
                 config.connections_per_ip_max,
                 &config.connections_per_ip_overrides,

@@ -19,7 +19,6 @@ pub struct UnresolvedOverride {
 pub struct ConnectionsPerIp(Arc<Shared>);
 
 struct Shared {
-    overrides_at_start: Vec<(String, u32)>,
     /// The resolved addresses of the hosts that `max.connections.per.ip.overrides` listed at the broker's start.
     resolved: BTreeMap<String, Vec<IpAddr>>,
     /// Contains only addresses with an open connection, so `max.connections` bounds its size.
@@ -45,20 +44,15 @@ impl ConnectionsPerIp {
             resolved.insert(host.clone(), addresses.collect());
         }
         Ok(Self(Arc::new(Shared {
-            overrides_at_start: overrides.to_vec(),
             resolved,
             open_counts: Mutex::default(),
         })))
     }
 
-    pub(crate) fn overrides_at_start(&self) -> &[(String, u32)] {
-        &self.0.overrides_at_start
-    }
-
     /// Counts a new connection from `address`. `None` if the address is at its limit, which is
     /// `default_max` unless it has an override. A host that was not listed at start must be an IP
     /// address.
-    pub(crate) fn admit_with(
+    pub(crate) fn admit(
         &self,
         address: IpAddr,
         default_max: u32,
@@ -116,7 +110,7 @@ mod tests {
         let counts = ConnectionsPerIp::new(&overrides[..1]).unwrap();
         let open = |address: &str| {
             let attempts =
-                (0..5).filter_map(|_| counts.admit_with(address.parse().unwrap(), 2, &overrides));
+                (0..5).filter_map(|_| counts.admit(address.parse().unwrap(), 2, &overrides));
             attempts.collect::<Vec<_>>()
         };
         let mut opened = ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2", "10.0.0.3"].map(open);

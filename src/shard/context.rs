@@ -42,18 +42,15 @@ pub struct ShardSetup {
     pub cluster: ClusterWatch,
     pub clock: Clock,
     pub metrics: ShardMetrics,
-    pub log_dir: LogDir,
     pub image: Arc<MetadataImage>,
     pub config: Arc<BrokerConfig>,
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
     /// The most segment files that this shard may keep open.
     pub open_files_max: usize,
-    /// The open file of the shard's journal (its write-ahead log, written as a ring buffer). `None` if the shard writes without a journal.
-    pub ring: Option<OpenRing>,
 }
 
-/// The broker's log directories, with this shard's journal (write-ahead log) in each. They replace `ShardSetup::log_dir` and `ShardSetup::ring`.
+/// The broker's log directories, with this shard's journal in each.
 pub struct ShardLogDirs {
     pub all: LogDirs,
     /// The shard's open journal file in each log directory, in the order of `all`. `None`: the shard writes there without a journal.

@@ -273,7 +273,7 @@ fn new_writers(
             metrics: setup.metrics.clone(),
             buffers: buffers.clone(),
             load: Rc::clone(&load),
-            disk_activity: health.new_activity_in(timed_as, setup.clock.clone()),
+            disk_activity: health.new_activity(timed_as, setup.clock.clone()),
             shard_count: setup.router.shard_count(),
             write_back_bytes: setup.memory.write_back_bytes / count,
             unacknowledged_bytes: setup.memory.request_bytes / count,

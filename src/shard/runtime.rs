@@ -58,7 +58,7 @@ pub struct Shard {
 
 impl Shard {
     /// Hosts the partitions, and starts the shard's permanent tasks.
-    pub fn start_in(
+    pub fn start(
         setup: ShardSetup,
         log_dirs: ShardLogDirs,
         budgets: SharedBudgets,

@@ -118,7 +118,6 @@ impl TestShard {
         let recovered = image.topics().flat_map(|topic| topic.partitions_from(0));
         let recovered: Vec<_> = recovered.map(|(id, _)| id).collect();
         let setup = ShardSetup {
-            ring: None,
             router: Router::new(
                 ShardId(0),
                 1,
@@ -128,7 +127,6 @@ impl TestShard {
             cluster: ClusterWatch::default(),
             clock: Clock::system(),
             metrics: metrics.shard(ShardId(0)),
-            log_dir: all.all()[0].clone(),
             image: image.clone(),
             config: Arc::new(config),
             cache_budget: CacheBudget::new(Self::CACHE_BYTES, 1),

@@ -107,7 +107,7 @@ impl DueSegments {
         now: TimestampMs,
     ) -> Self {
         let sealed = log.sealed();
-        let reasons = sealed.due_by(basis, rules, log.size_bytes(), log.start()..below, now);
+        let reasons = sealed.due(basis, rules, log.size_bytes(), log.start()..below, now);
         let oldest = || sealed.iter().take(reasons.len());
         let last = oldest().last().map(|last| last.next_offset());
         Self {

@@ -10,11 +10,11 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 
 use super::broker_loggers;
-use super::config_resource::{BROKER, BROKER_LOGGER, GROUP, authorize, config_resource};
+use super::config_resource::{BROKER, BROKER_LOGGER, authorize, config_resource};
 use crate::admin_context::AdminContext;
 use crate::gate::{DENIED, Operation};
 use crate::text::{message, text};
-use corelog_base::config::{BrokerConfig, DescribedSetting, IO_BACKEND, Source};
+use corelog_base::config::{BrokerConfig, DescribedSetting, IO_BACKEND};
 use corelog_base::model::TopicName;
 use corelog_controller::ConfigResource;
 use corelog_io::executor::backend;

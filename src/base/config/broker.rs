@@ -13,7 +13,7 @@ use super::cores::Cores;
 use super::disk_rates::DiskRates;
 use super::error::ConfigError;
 use super::group_settings::ConsumerGroupConfig;
-use super::healing::{HealingConfig, check_cordoned_among};
+use super::healing::{HealingConfig, check_cordoned_dirs};
 use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broker_listener};
 use super::overrides::Overrides;
@@ -162,7 +162,7 @@ impl BrokerConfig {
             host_name,
             ..Layers::default()
         })?;
-        check_cordoned_among(&config.layers.file, &config.log_dirs())?;
+        check_cordoned_dirs(&config.layers.file, &config.log_dirs())?;
         super::remote_store::read(&Values::new(&config.layers))?;
         for listener in &config.listeners {
             if listener.protocol.uses_tls() {

@@ -36,10 +36,7 @@ pub fn cordons(value: &str, log_dir: &Path) -> bool {
 }
 
 /// Checks that each entry of `cordoned.log.dirs` is `*` or one of `log_dirs`. `log_dirs` is empty if the broker's directories are unknown.
-pub fn check_cordoned_among(
-    overrides: &Overrides,
-    log_dirs: &[PathBuf],
-) -> Result<(), ConfigError> {
+pub fn check_cordoned_dirs(overrides: &Overrides, log_dirs: &[PathBuf]) -> Result<(), ConfigError> {
     let value = overrides.get(CORDONED_LOG_DIRS).unwrap_or_default();
     let log_dirs: Vec<_> = log_dirs.iter().map(|dir| absolute_path(dir)).collect();
     let is_known =
@@ -81,10 +78,10 @@ mod tests {
     #[test]
     fn a_cordon_names_all_directories_or_the_brokers_own() {
         let own = &["/data/a".into()];
-        assert!(check_cordoned_among(&cordoning("*"), &[]).is_ok());
-        assert!(check_cordoned_among(&cordoning("/data/a/"), own).is_ok());
-        assert!(check_cordoned_among(&cordoning("/data/b"), own).is_err());
-        assert!(check_cordoned_among(&cordoning("/data/a"), &[]).is_err());
+        assert!(check_cordoned_dirs(&cordoning("*"), &[]).is_ok());
+        assert!(check_cordoned_dirs(&cordoning("/data/a/"), own).is_ok());
+        assert!(check_cordoned_dirs(&cordoning("/data/b"), own).is_err());
+        assert!(check_cordoned_dirs(&cordoning("/data/a"), &[]).is_err());
     }
 
     #[test]

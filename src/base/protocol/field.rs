@@ -46,15 +46,6 @@ pub const UUID: Kind = Kind::Fixed {
     size_bytes: 16,
 };
 
-/// The entity in the requests and responses of the quota APIs.
-pub const QUOTA_ENTITY: Field = array(
-    "Entity",
-    &Kind::Struct(&[
-        field("EntityType", Kind::String),
-        field("EntityName", Kind::String).nullable(),
-    ]),
-);
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
     pub name: &'static str,

@@ -60,7 +60,7 @@ pub(super) fn cores(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "cores";
     const AUTO: &str = "set cores=auto, or list fewer cores";
     const RAISE: &str = "to use every core, raise that limit";
-    match CorePlan::with_shortage(config) {
+    match CorePlan::of_process(config) {
         Err(error) => Finding::fail(CHECK, error.to_string(), AUTO),
         Ok((plan, Some(shortage))) => {
             Finding::warn(CHECK, format!("{}; {shortage}", plan.describe()), RAISE)

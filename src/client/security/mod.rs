@@ -81,7 +81,6 @@ impl Security {
     }
 
     /// Whether a connection proves an identity, by a login or a client certificate.
-    #[doc(hidden)]
     pub fn has_credentials(&self) -> bool {
         self.login.is_some()
             || (self.tls.as_ref()).is_some_and(|tls| tls.client_auth_cert_resolver.has_certs())

@@ -36,7 +36,7 @@ struct Locked {
 impl DiskHealth {
     /// Creates the tracker through which an executor reports its disk operations in one log directory, or with `None` in the directory of the metadata
     /// log. Call this once per executor. Each directory is timed separately, because writes that complete on another disk would hide a hang.
-    pub fn new_activity_in(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
+    pub fn new_activity(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
         let (activity, times) = ActivityTimes::with_activity(clock);
         let mut locked = self.lock();
         locked.activities.entry(directory).or_default().push(times);
@@ -48,7 +48,7 @@ impl DiskHealth {
     }
 
     /// When a write of log data last completed in `directory`. `None` is the home directory.
-    pub fn written_at_in(&self, directory: &Option<String>) -> Monotonic {
+    pub fn written_at(&self, directory: &Option<String>) -> Monotonic {
         let locked = self.lock();
         last_write(locked.activities.get(directory).map_or(&[], Vec::as_slice))
     }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::upgrade_gate::needs_level;
-use corelog_base::config::healing::{check_cordoned_among, cordons};
+use corelog_base::config::healing::{check_cordoned_dirs, cordons};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::config::{BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrides, is_cordoned};
 use corelog_base::model::NodeId;
@@ -36,7 +36,7 @@ pub(super) fn check(
     {
         return Err(invalid(format!("{entry} is not an absolute path")));
     }
-    check_cordoned_among(overrides, &log_dirs)?;
+    check_cordoned_dirs(overrides, &log_dirs)?;
     // Below cluster level (metadata version) 6, reject cordoning only some directories. At those levels brokers do not report their log
     // directories, so the controller would treat the whole broker as cordoned.
     let is_partial = log_dirs.len() > 1

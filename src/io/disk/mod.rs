@@ -22,9 +22,6 @@ pub use mapped_file::MappedFile;
 pub use marked_read::{MarkedBytes, read_marked, read_marking_bad_sectors};
 pub use read_bytes::ReadBytes;
 
-#[deprecated(note = "opening a file needs no spare descriptor")]
-pub const OPEN_SPARE_DESCRIPTORS: u64 = 4;
-
 /// Creates a temporary test directory under `target/`. O_DIRECT works there, while /tmp may be a tmpfs.
 #[cfg(feature = "simulation")]
 pub fn test_directory() -> tempfile::TempDir {

@@ -100,12 +100,6 @@ pub fn limit_ahead(bytes_max: usize) {
     ALLOCATOR.wake_touchers();
 }
 
-#[deprecated(note = "has no effect: sockets copy what they send")]
-pub fn limit_parked(_bytes_max: usize) {}
-
-#[deprecated(note = "has no effect: sockets copy what they send")]
-pub fn allow_lending(_is_allowed: bool) {}
-
 /// Blocks until there is too little spare (resident but free) memory, and then pre-faults one more huge page. Returns false if no address space is
 /// left. Only one thread may call this for each NUMA node, and it must run on that node.
 pub(super) fn touch_ahead(node: usize) -> bool {

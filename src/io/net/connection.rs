@@ -251,9 +251,6 @@ pub struct Writer {
 }
 
 impl Writer {
-    #[deprecated(note = "has no effect: sockets copy what they send")]
-    pub fn lend_pages(&mut self) {}
-
     /// Sends all slices in order, without concatenating them. Advances `parts`, so after an error they show where sending stopped.
     /// Calls `progressed` each time the socket accepts some bytes.
     pub async fn write_all(

@@ -394,7 +394,7 @@ impl Cleaner {
             let reached = segments.partition_point(|it| it.base_offset() < map.end());
             for group in SegmentGroup::divide(&segments[..reached], config.segment_bytes) {
                 let cleaned = cleaning
-                    .clean_in(&pass, &group, &map, &last_of_producers, &mut supervisor)
+                    .clean(&pass, &group, &map, &last_of_producers, &mut supervisor)
                     .await;
                 match cleaned {
                     Ok(Some(cleaned)) => {

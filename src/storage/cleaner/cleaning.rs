@@ -131,7 +131,7 @@ impl Cleaning<'_> {
 
     /// Writes the records that compaction keeps of a group of segments into a cleaned segment. `None` if the group is a single segment that
     /// would not change, so there is nothing to replace. Also `None` if `pass` has stopped at an unreadable batch.
-    pub async fn clean_in(
+    pub async fn clean(
         &self,
         pass: &Pass,
         group: &SegmentGroup,

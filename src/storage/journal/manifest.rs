@@ -156,7 +156,7 @@ impl Manifest {
 
     /// Invalidates the journal entries of all partitions except `held`. Needs no disk space.
     /// `journaled` are all partitions with journal entries, which the bitmap refers to.
-    pub(crate) fn hold_among(
+    pub(crate) fn hold(
         &mut self,
         data: &Path,
         held: BTreeSet<TopicPartition>,

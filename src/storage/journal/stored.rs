@@ -554,7 +554,7 @@ impl StoredJournal {
         // Update the manifest even if it is removed next. Once the downgrade guard is clear, an older release may change the logs, and the
         // entries must then never be replayed.
         if let Some(manifest) = &mut *manifest {
-            manifest.hold_among(&self.data, held, &self.journaled)?;
+            manifest.hold(&self.data, held, &self.journaled)?;
         }
         if is_void {
             *manifest = None;

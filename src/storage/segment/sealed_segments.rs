@@ -182,7 +182,7 @@ impl SealedSegments {
 
     /// Returns the reason why retention deletes each of the oldest segments, and stops at the first segment that is kept. `log_bytes` is the log's
     /// size, and `start` its start offset. A segment is kept if it ends above `below` or is not sealed yet. All are kept during a compaction swap.
-    pub(crate) fn due_by(
+    pub(crate) fn due(
         &self,
         basis: AgeBasis,
         rules: RetentionRules,
@@ -289,7 +289,7 @@ mod tests {
 
     fn due(bytes: Option<u64>, ms: Option<u64>, start: i64, below: i64) -> Vec<Due> {
         let rules = RetentionRules { bytes, ms };
-        three().due_by(
+        three().due(
             AgeBasis::Records,
             rules,
             350,
@@ -327,7 +327,7 @@ mod tests {
             bytes: None,
             ms: Some(0),
         };
-        let due = segments.due_by(
+        let due = segments.due(
             AgeBasis::Records,
             rules,
             350,

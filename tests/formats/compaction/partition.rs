@@ -20,7 +20,6 @@ use corelog_storage::cleaner::swap::Swap;
 use corelog_storage::index::index_builder::{IndexBuilder, IndexLengths};
 use corelog_storage::index::index_files::IndexTail;
 use corelog_storage::leader_epochs::LeaderEpochs;
-use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::log::{Log, LogId, LogSettings, ReadPlan};
 use corelog_storage::producers::producer_snapshot;
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState};
@@ -263,7 +262,7 @@ pub async fn clean(
         for group in SegmentGroup::divide(&segments[..reached], SEGMENT_BYTES) {
             let pass = Pass::new(&LeaderEpochs::default(), map.end());
             let cleaned = cleaning
-                .clean_in(&pass, &group, &map, last_of_producers, &mut supervisor)
+                .clean(&pass, &group, &map, last_of_producers, &mut supervisor)
                 .await?;
             if let Some(cleaned) = cleaned {
                 cleaned

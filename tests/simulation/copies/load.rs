@@ -22,6 +22,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::Request;
 use uuid::Uuid;
 
+use super::history::History;
 use super::journal::Journals;
 use super::mover::Moves;
 use super::transactions::ledger::Ledger;

@@ -41,7 +41,6 @@ impl Watch {
         self.phase.store(phase as u8, Relaxed);
     }
 
-    #[doc(hidden)]
     pub fn is_over(&self) -> bool {
         matches!(self.phase(), Phase::Over)
     }

@@ -323,8 +323,7 @@ pub(super) struct Body {
 impl Body {
     pub fn decode<T: Decodable>(mut self) -> Result<T, DecodeError> {
         let RequestId { key, version, .. } = self.id;
-        let layout = corelog_base::protocol::versions::codec_version(key, version);
-        T::decode(&mut self.bytes, layout).map_err(|error| DecodeError {
+        T::decode(&mut self.bytes, version).map_err(|error| DecodeError {
             key,
             version,
             reason: format!("{error:#}"),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::context::ApiContext;
 use crate::error_code;
@@ -17,9 +17,9 @@ use corelog_shard::countdown::{self, Joined};
 use corelog_shard::router::Router;
 
 /// A list that needs no allocation for a request with one topic or partition.
-pub(crate) type Few<T> = SmallVec<[T; 1]>;
+pub(crate) type Few<T> = SmallVec<T, 1>;
 
-type Indexes = SmallVec<[usize; 2]>;
+type Indexes = SmallVec<usize, 2>;
 
 /// The items of a request, grouped by owning shard. Each group keeps the request's order.
 pub struct ByOwner<T> {
@@ -41,7 +41,9 @@ impl<T> ByOwner<T> {
                 indexes.push(index);
                 items.push(item);
             }
-            None => self.groups.push((owner, smallvec![index], vec![item])),
+            None => self
+                .groups
+                .push((owner, SmallVec::from([index]), vec![item])),
         }
     }
 

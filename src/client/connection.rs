@@ -191,20 +191,6 @@ impl Connection {
         self.receive_late_response::<R>(sent, wait)
     }
 
-    /// Like `call`, for a response version that the `kafka-protocol` crate cannot decode. The request must encode to the same bytes in all
-    /// versions. Returns the negotiated version and the raw response body, which has been validated against that version's schema.
-    pub(super) fn call_undecoded<R: Request>(
-        &mut self,
-        request: &R,
-    ) -> Result<(i16, Bytes), ClientError> {
-        let api = supported_api(api_of::<R>());
-        let version = self
-            .versions
-            .choose(&self.address, api.key, api.min, api.max)?;
-        let sent = self.send_encoded_as(request, version, api.min)?;
-        Ok((version, self.receive_undecoded(api.key, sent)?))
-    }
-
     /// Returns a response's body, which has been validated against its version's schema.
     pub(super) fn receive_undecoded(
         &mut self,
@@ -332,22 +318,13 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<Sent, ClientError> {
-        self.send_encoded_as(request, version, version)
-    }
-
-    fn send_encoded_as<R: Request>(
-        &mut self,
-        request: &R,
-        version: i16,
-        body_version: i16,
-    ) -> Result<Sent, ClientError> {
         let api = api_of::<R>();
         let header = self.next_header(api, version)?;
         let mut frame = BytesMut::new();
         frame.extend_from_slice(&[0; 4]);
         header
             .encode(&mut frame, api.request_header_version(version))
-            .and_then(|()| request.encode(&mut frame, body_version))
+            .and_then(|()| request.encode(&mut frame, version))
             .map_err(|error| ClientError::Inexpressible {
                 address: self.address.clone(),
                 api,

@@ -74,7 +74,6 @@ pub const SUPPORTED_APIS: &[SupportedApi] = &[
     api(ApiKey::ShareAcknowledge, 1, 1),
     api(ApiKey::AddRaftVoter, 0, 0),
     api(ApiKey::RemoveRaftVoter, 0, 0),
-    // The `kafka-protocol` crate lacks version 1, so `share_offsets` decodes this response itself.
     api(ApiKey::DescribeShareGroupOffsets, 0, 1),
     api(ApiKey::AlterShareGroupOffsets, 0, 0),
     api(ApiKey::DeleteShareGroupOffsets, 0, 0),

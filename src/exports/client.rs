@@ -14,6 +14,8 @@
 pub use corelog_base::model::{NodeId, Offset, TimestampMs};
 pub use corelog_base::record::encode::BatchBuilder;
 pub use corelog_base::record::records::Record;
+/// The version of this crate whose requests and responses [`connection::Connection`] takes.
+pub use kafka_protocol;
 
 /// Creates, lists and deletes ACLs.
 pub mod acls {

@@ -378,7 +378,7 @@ async fn send(
     turns: &SendTurns,
 ) -> Result<bool, NetError> {
     let mut closes = false;
-    let mut slices = SmallVec::<[IoSlice<'_>; 8]>::new();
+    let mut slices = SmallVec::<IoSlice<'_>, 8>::new();
     for completed in ready {
         match &completed.reply {
             Ok(reply) => {

@@ -28,7 +28,7 @@ pub enum ReceiveError {
     EndInsideFrame,
 }
 
-pub type Frames = SmallVec<[Bytes; 4]>;
+pub type Frames = SmallVec<Bytes, 4>;
 
 pub struct FrameReceiver {
     pool: RecvPool,

@@ -35,11 +35,7 @@ fn response_shapes_are_those_of_kafkas_message_schemas() {
 #[test]
 fn the_codec_supports_every_version_that_the_client_uses() {
     for api in SUPPORTED_APIS {
-        let mut reach = api.key.valid_versions();
-        // The client reads version 1 of this response itself.
-        if api.key == ApiKey::DescribeShareGroupOffsets {
-            reach.max = reach.max.max(1);
-        }
+        let reach = api.key.valid_versions();
         assert!(
             reach.min <= api.min && api.max <= reach.max,
             "{:?} {} to {}, the codec has {reach}",

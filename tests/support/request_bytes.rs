@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use corelog_base::protocol::field::{Field, Kind};
 use corelog_base::protocol::request_shapes::{RequestShape, shape_of};
 use corelog_base::protocol::varint;
-use corelog_base::protocol::versions::{SERVED, codec_version};
+use corelog_base::protocol::versions::SERVED;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rand::rngs::StdRng;
@@ -125,12 +125,6 @@ impl Body {
 
 /// Decodes a body with the codec and encodes it again. Returns the new bytes and the number of bytes that the decoder left unread.
 pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {
-    match (key, version) {
-        (ApiKey::ShareFetch, 2) => return recode_share_request(key, body, (24, 2)),
-        (ApiKey::ShareAcknowledge, 2) => return recode_share_request(key, body, (4, 1)),
-        _ => {}
-    }
-    let version = codec_version(key, version);
     match key {
         ApiKey::Produce => through::<ProduceRequest>(version, body),
         ApiKey::Fetch => through::<FetchRequest>(version, body),
@@ -208,24 +202,6 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
         ApiKey::DeleteShareGroupOffsets => through::<DeleteShareGroupOffsetsRequest>(version, body),
         key => Err(format!("{key:?} is not in this list")),
     }
-}
-
-/// The codec lacks version 2, which adds `added_bytes` after two strings and `fixed_bytes`.
-fn recode_share_request(
-    key: ApiKey,
-    body: &[u8],
-    (fixed_bytes, added_bytes): (usize, usize),
-) -> Result<(Bytes, usize), String> {
-    let mut rest = body;
-    for _ in 0..2 {
-        let length = varint::read(&mut rest).expect("the body has its shape");
-        rest = &rest[length.saturating_sub(1) as usize..];
-    }
-    let (before, after) = body.split_at(body.len() - rest.len() + fixed_bytes);
-    let (added, after) = after.split_at(added_bytes);
-    let (encoded, unread_bytes) = recode(key, 1, &[before, after].concat())?;
-    let (before, after) = encoded.split_at(before.len().min(encoded.len()));
-    Ok(([before, added, after].concat().into(), unread_bytes))
 }
 
 fn through<T: Decodable + Encodable>(version: i16, body: &[u8]) -> Result<(Bytes, usize), String> {

@@ -9,14 +9,13 @@ use kafka_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
-use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
     AUTHORIZER_MISMATCH, DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY,
     REMOTE_BYTES, REPLICA_SHARDS, RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS, UNKNOWN_LOGS,
@@ -77,7 +76,7 @@ pub fn dispatch(
             sizes.extend(call.await.into_iter().map(|size| (size.partition, size)));
         }
         let (log_dirs, config) = (context.shard.log_dirs(), context.config());
-        let (mut results, mut cordons) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
         let listed = (log_dirs.all().iter()).zip(topics(&context, &request, &sizes));
         let unlisted = (log_dirs.unlisted().into_iter()).map(|(_, log_dir)| (log_dir, Vec::new()));
         let wants_home = request.unknown_tagged_fields.contains_key(&HOME_DIRECTORY);
@@ -89,7 +88,9 @@ pub fn dispatch(
                 result = result.with_unknown_tagged_field(HOME_DIRECTORY, Bytes::new());
             }
             let is_online = log_dir.failure().is_none();
-            cordons.push(is_online && config.is_log_dir_cordoned(log_dir.path()));
+            result.is_cordoned = id.version >= CORDONED_FROM
+                && is_online
+                && config.is_log_dir_cordoned(log_dir.path());
             results.push(if is_online {
                 with_space(result.with_topics(topics), log_dir, &request)
             } else {
@@ -133,10 +134,7 @@ pub fn dispatch(
                 response = response.with_unknown_tagged_field(REPLICA_SHARDS, report.into());
             }
         }
-        let mut reply = Reply::of(&id, &response)?;
-        if id.version >= CORDONED_FROM {
-            reply.pieces = vec![with_cordons(&reply.pieces[0], &response, &cordons)];
-        }
+        let reply = Reply::of(&id, &response)?;
         Ok(reply.with_error_codes(response.results.iter().map(|result| result.error_code)))
     })
 }
@@ -235,41 +233,6 @@ fn topics(
     all
 }
 
-/// Turns `frame`, which is `response` encoded in version 4, into version 5, which the `kafka-protocol` crate cannot encode.
-///
-/// ```text
-/// | size | header | ... | result 1: fields, IsCordoned (new), tags | result 2: ... | tags |
-/// ```
-fn with_cordons(frame: &[u8], response: &DescribeLogDirsResponse, cordons: &[bool]) -> Bytes {
-    let tags_bytes = |tags: &BTreeMap<i32, Bytes>| {
-        let bare = DescribeLogDirsTopic::default();
-        // Measure the tagged fields by encoding a struct with and without them. Add 1, because even an empty list of tags takes one byte.
-        size_bytes(&bare.clone().with_unknown_tagged_fields(tags.clone())) + 1 - size_bytes(&bare)
-    };
-    let results_bytes: usize = response.results.iter().map(size_bytes).sum();
-    let mut end = frame.len() - tags_bytes(&response.unknown_tagged_fields) - results_bytes;
-    let size = i32::try_from(frame.len() - SIZE_PREFIX_BYTES + cordons.len());
-    let mut longer = Vec::with_capacity(frame.len() + cordons.len());
-    longer.extend(
-        size.expect("the cluster's partitions are bounded")
-            .to_be_bytes(),
-    );
-    let mut copied = SIZE_PREFIX_BYTES;
-    for (result, is_cordoned) in response.results.iter().zip(cordons) {
-        end += size_bytes(result);
-        let tags_start = end - tags_bytes(&result.unknown_tagged_fields);
-        longer.extend_from_slice(&frame[copied..tags_start]);
-        longer.push(u8::from(*is_cordoned));
-        copied = tags_start;
-    }
-    longer.extend_from_slice(&frame[copied..]);
-    longer.into()
-}
-
-fn size_bytes(part: &impl Encodable) -> usize {
-    (part.compute_size(CORDONED_FROM - 1)).expect("the whole response has been encoded")
-}
-
 fn tagged(tiers: Tiers) -> Vec<u8> {
     let stall_seconds = tiers.upload_stall.unwrap_or_default().as_secs();
     let values = [
@@ -279,36 +242,4 @@ fn tagged(tiers: Tiers) -> Vec<u8> {
         stall_seconds.to_be_bytes(),
     ];
     values.concat()
-}
-
-#[cfg(test)]
-mod tests {
-    use kafka_protocol::messages::ApiKey;
-
-    use super::*;
-    use corelog_base::protocol::response;
-
-    #[test]
-    fn version_5_has_a_cordon_before_the_tags_of_each_directory() {
-        let result =
-            |path| DescribeLogDirsResult::default().with_log_dir(StrBytes::from_static_str(path));
-        let first = result("a").with_unknown_tagged_field(7, Bytes::from_static(b"xy"));
-        let body = DescribeLogDirsResponse::default()
-            .with_results(vec![first, result("b")])
-            .with_unknown_tagged_field(9, Bytes::from_static(b"z"));
-        let frame = response::encode(ApiKey::DescribeLogDirs, 5, 1, &body).unwrap();
-        let expected: [&[u8]; 7] = [
-            b"\0\0\0\x42\0\0\0\x01\0\0\0\0\0\0\0\x03",
-            b"\0\0\x02a\x01",
-            &[0xff; 16],
-            b"\x01\x01\x07\x02xy",
-            b"\0\0\x02b\x01",
-            &[0xff; 16],
-            b"\0\0\x01\x09\x01z",
-        ];
-        assert_eq!(
-            with_cordons(&frame, &body, &[true, false]),
-            expected.concat()
-        );
-    }
 }

@@ -1,33 +1,13 @@
-//! Decodes and encodes what the `kafka-protocol` crate cannot for the share group APIs: the request fields that version 2 adds, responses with
-//! newer fields, and responses whose records must not be copied.
+//! Encodes the responses to ShareFetch and ShareAcknowledge, because the `kafka-protocol` crate
+//! would copy their records.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Failure;
-use crate::dispatch::Body;
 use crate::reply::{Reply, RequestId};
 use corelog_base::model::TopicId;
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::{response, varint};
-
-/// Removes and returns the `COUNT` bytes that version 2 adds to a request, so that `body` can be decoded as version 1. They come after the group
-/// id, the member id and `fixed_bytes` more bytes. For a version 1 request it returns zeros, which are the defaults of those fields.
-pub fn take_later_fields<const COUNT: usize>(body: &mut Body, fixed_bytes: usize) -> [u8; COUNT] {
-    let mut fields = [0; COUNT];
-    if body.id.version >= 2 {
-        let mut rest = &body.bytes[..];
-        for _ in 0..2 {
-            let length = varint::read(&mut rest).expect("the body has its shape");
-            rest = &rest[length.saturating_sub(1) as usize..];
-        }
-        let (before, after) = body
-            .bytes
-            .split_at(body.bytes.len() - rest.len() + fixed_bytes);
-        fields.copy_from_slice(&after[..COUNT]);
-        body.bytes = [before, &after[COUNT..]].concat().into();
-    }
-    fields
-}
 
 /// Encodes a response of a flexible version (compact lengths and tagged fields), field by field.
 pub struct ResponseWriter {
@@ -89,14 +69,6 @@ impl ResponseWriter {
 
     pub fn end_struct(&mut self) {
         self.head.put_u8(0);
-    }
-
-    /// Ends a struct that has one tagged field.
-    pub fn end_struct_with(&mut self, tag: i32, bytes: &[u8]) {
-        for number in [1, tag as u32, bytes.len() as u32] {
-            varint::write(&mut self.head, number);
-        }
-        self.head.put_slice(bytes);
     }
 
     /// Ends the response's top-level struct, fills in the size prefix, and inserts the record batches at their positions.

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use bytes::BufMut;
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as RequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
+    DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
+};
+use kafka_protocol::messages::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, TopicName,
+};
 
-use super::codec::ResponseWriter;
 use super::{Failure, admit, ask_coordinator, denied, invalid, wrong_share_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
-use crate::reply::{PendingReply, RequestId};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
 use corelog_base::model::{Offset, PartitionIndex, TopicId, TopicPartition};
 use corelog_base::protocol::own_tags::SHARE_TOTALS;
 use corelog_coordinator::group::{ShareAnswer, ShareOffset, ShareRequest};
@@ -36,8 +43,7 @@ pub fn dispatch(
 ) -> PendingReply {
     let context = context.clone();
     Box::pin(async move {
-        let (mut out, mut seen) = (ResponseWriter::new(id, 0), BTreeSet::new());
-        out.count(request.groups.len());
+        let (mut groups, mut codes, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
         for group in &request.groups {
             let described = if seen.insert(&group.group_id) {
                 describe(&context, group).await
@@ -50,13 +56,22 @@ pub fn dispatch(
             } else {
                 Vec::new()
             };
-            out.string(Some(&group.group_id));
-            write_topics(&mut out, topics, ends, id.version);
-            out.error(described.as_ref().err());
-            out.end_struct();
+            let failure = described.as_ref().err();
+            let denials = topics
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().flat_map(|_| &topic.denial));
+            codes.extend(denials.chain(failure).map(|(error, _)| error.code()));
+            groups.push(
+                ResponseGroup::default()
+                    .with_group_id(group.group_id.clone())
+                    .with_topics(response_topics(topics, ends))
+                    .with_error_code(failure.map_or(0, |(error, _)| error.code()))
+                    .with_error_message(failure.map(|(_, reason)| text(reason))),
+            );
             executor::yield_if_needed().await;
         }
-        out.finish()
+        let response = DescribeShareGroupOffsetsResponse::default().with_groups(groups);
+        Ok(Reply::of(&id, &response)?.with_error_codes(codes))
     })
 }
 
@@ -131,39 +146,35 @@ async fn high_watermarks(context: &ApiContext, topics: &[DescribedTopic]) -> Vec
         .await
 }
 
-fn write_topics(
-    out: &mut ResponseWriter,
-    topics: &[DescribedTopic],
-    ends: Vec<Option<Offset>>,
-    version: i16,
-) {
+/// `ends` is empty if the version has no lag.
+fn response_topics(topics: &[DescribedTopic], ends: Vec<Option<Offset>>) -> Vec<ResponseTopic> {
     let mut ends = ends.into_iter();
-    out.count(topics.len());
-    for topic in topics {
-        out.string(Some(&topic.name));
-        out.topic_id(topic.id);
-        out.count(topic.partitions.len());
-        for (index, offset) in &topic.partitions {
-            out.head().put_i32(index.0);
-            out.head()
-                .put_i64(offset.map_or(-1, |offset| offset.start.0));
-            out.head()
-                .put_i32(offset.map_or(0, |offset| offset.leader_epoch.0));
-            if version >= LAG_FROM {
-                let lag =
-                    offset.and_then(|offset| Some(ends.next()??.since(offset.progress).max(0)));
-                out.head().put_i64(lag.unwrap_or(-1));
-            }
-            out.error(topic.denial.as_ref());
-            match offset.map(|offset| offset.totals) {
-                Some(totals) => {
-                    let counts =
-                        [totals.redelivery_count, totals.given_up_count].map(u64::to_be_bytes);
-                    out.end_struct_with(SHARE_TOTALS, counts.as_flattened());
-                }
-                None => out.end_struct(),
-            }
-        }
-        out.end_struct();
-    }
+    let topics = topics.iter().map(|topic| {
+        let denial = topic.denial.as_ref();
+        let partitions = topic.partitions.iter().map(|(index, offset)| {
+            let partition = ResponsePartition::default()
+                .with_partition_index(index.0)
+                .with_error_code(denial.map_or(0, |(error, _)| error.code()))
+                .with_error_message(denial.map(|(_, reason)| text(reason)));
+            let Some(offset) = offset else {
+                return partition.with_start_offset(-1);
+            };
+            let lag = ends
+                .next()
+                .flatten()
+                .map(|end| end.since(offset.progress).max(0));
+            let totals = [offset.totals.redelivery_count, offset.totals.given_up_count]
+                .map(u64::to_be_bytes);
+            partition
+                .with_start_offset(offset.start.0)
+                .with_leader_epoch(offset.leader_epoch.0)
+                .with_lag(lag.unwrap_or(-1))
+                .with_unknown_tagged_field(SHARE_TOTALS, Bytes::from(totals.concat()))
+        });
+        ResponseTopic::default()
+            .with_topic_name(TopicName(text(&topic.name)))
+            .with_topic_id(topic.id.0)
+            .with_partitions(partitions.collect())
+    });
+    topics.collect()
 }

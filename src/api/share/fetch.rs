@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures_lite::future;
 use kafka_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 
-use super::codec::take_later_fields;
 use super::exchange::{Exchange, SessionRequest, refuse};
 use super::wait::{Limits, RecordWait};
 use super::{Failure, invalid};
@@ -19,12 +18,8 @@ use crate::reply::PendingReply;
 use crate::reply_budget::{ReplyBudget, ReplySize};
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 
-/// The size of the fixed-width request fields between the member id and the fields that version 2 adds.
-const FETCH_FIXED_BYTES: usize = 24;
-const ACKNOWLEDGE_FIXED_BYTES: usize = 4;
-
-const BATCH_OPTIMIZED: u8 = 0;
-const RECORD_LIMIT: u8 = 1;
+const BATCH_OPTIMIZED: i8 = 0;
+const RECORD_LIMIT: i8 = 1;
 
 /// The most record bytes in one response, unless its first batch is larger. Clients ask for 50 MB, which would use up the memory budget that all
 /// responses of a shard share.
@@ -32,12 +27,12 @@ const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Builds a `SessionRequest` from a ShareFetch or ShareAcknowledge request. It is a macro because the two have different types for the same fields.
 macro_rules! session_request {
-    ($request:ident, $is_renewal:expr, $forgotten:expr) => {
+    ($request:ident, $forgotten:expr) => {
         SessionRequest {
             group: $request.group_id.as_ref().map(|group| group.as_str()),
             member: $request.member_id.as_deref(),
             epoch: $request.share_session_epoch,
-            is_renewal: $is_renewal,
+            is_renewal: $request.is_renew_ack,
             partitions: (std::mem::take(&mut $request.topics).into_iter())
                 .flat_map(|topic| {
                     topic.partitions.into_iter().map(move |partition| {
@@ -71,19 +66,14 @@ fn partition_of(topic: uuid::Uuid, index: i32) -> TopicPartition {
 pub fn acknowledge(
     context: &ApiContext,
     replies: &ReplyBudget,
-    mut body: Body,
+    body: Body,
 ) -> Result<PendingReply, DecodeError> {
-    let [is_renewal] = take_later_fields(&mut body, ACKNOWLEDGE_FIXED_BYTES);
     let (id, context) = (body.id, context.clone());
     let mut request: ShareAcknowledgeRequest = body.decode()?;
     // End this connection's waiting fetches. Responses leave in request order, so this response would otherwise be held up by them.
     replies.end_long_polls();
     Ok(
-        match Exchange::begin(
-            &context,
-            id.key,
-            session_request!(request, is_renewal != 0, Vec::new()),
-        ) {
+        match Exchange::begin(&context, id.key, session_request!(request, Vec::new())) {
             Ok((exchange, _)) => Box::pin(async move { exchange.respond(&context, id).await }),
             Err(failure) => Box::pin(future::ready(refuse(&context, id, &failure))),
         },
@@ -93,10 +83,9 @@ pub fn acknowledge(
 pub fn fetch(
     context: &ApiContext,
     replies: &ReplyBudget,
-    mut body: Body,
+    body: Body,
 ) -> Result<PendingReply, DecodeError> {
-    let [mode, is_renewal] = take_later_fields(&mut body, FETCH_FIXED_BYTES);
-    let (id, context, is_renewal) = (body.id, context.clone(), is_renewal != 0);
+    let (id, context) = (body.id, context.clone());
     let mut request: ShareFetchRequest = body.decode()?;
     let forgotten = (request.forgotten_topics_data.iter())
         .flat_map(|topic| {
@@ -106,14 +95,10 @@ pub fn fetch(
                 .map(|index| partition_of(topic.topic_id, *index))
         })
         .collect();
-    let begun = limits_of(&context, &request, mode, is_renewal).and_then(|limits| {
+    let begun = limits_of(&context, &request).and_then(|limits| {
         Ok((
             limits,
-            Exchange::begin(
-                &context,
-                id.key,
-                session_request!(request, is_renewal, forgotten),
-            )?,
+            Exchange::begin(&context, id.key, session_request!(request, forgotten))?,
         ))
     });
     let (limits, (mut exchange, view)) = match begun {
@@ -162,12 +147,8 @@ pub fn fetch(
     }))
 }
 
-fn limits_of(
-    context: &ApiContext,
-    request: &ShareFetchRequest,
-    mode: u8,
-    is_renewal: bool,
-) -> Result<Limits, Failure> {
+fn limits_of(context: &ApiContext, request: &ShareFetchRequest) -> Result<Limits, Failure> {
+    let (mode, is_renewal) = (request.share_acquire_mode, request.is_renew_ack);
     let numbers = [
         request.max_records,
         request.min_bytes,

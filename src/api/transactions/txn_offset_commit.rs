@@ -99,7 +99,7 @@ fn commit_of(
 ) -> CommitRequest {
     CommitRequest {
         group: GroupId::new(&request.group_id),
-        generation: Generation(request.generation_id),
+        generation: Generation(request.generation_id_or_member_epoch),
         member: MemberId::new(&request.member_id),
         instance: instance(request.group_instance_id.as_ref()),
         retention_ms: None,

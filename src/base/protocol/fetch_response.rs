@@ -174,7 +174,7 @@ struct Encoder<R> {
     version: i16,
     head: BytesMut,
     /// The record slices, which are not copied into `head`. Each comes with the position in `head` at which it belongs in the response.
-    records: SmallVec<[(usize, R); 2]>,
+    records: SmallVec<(usize, R), 2>,
 }
 
 impl<R: AsRef<[u8]>> Encoder<R> {

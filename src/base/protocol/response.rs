@@ -5,7 +5,6 @@ use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Encodable;
 
 use super::frame::SIZE_PREFIX_BYTES;
-use super::versions::codec_version;
 
 /// The `kafka-protocol` crate could not encode a response, because a field is set that the version lacks or a value is too long for its
 /// length field. This is a bug in the broker, not in the client.
@@ -35,7 +34,7 @@ pub fn encode(
     let is_flexible = key.response_header_version(version) >= 1;
     let header_bytes = SIZE_PREFIX_BYTES + 4 + usize::from(is_flexible);
     let body_bytes = body
-        .compute_size(codec_version(key, version))
+        .compute_size(version)
         .map_err(|error| refused(error.to_string()))?;
     let mut out = BytesMut::with_capacity(header_bytes + body_bytes);
     let size = i32::try_from(header_bytes - SIZE_PREFIX_BYTES + body_bytes)
@@ -45,7 +44,7 @@ pub fn encode(
     if is_flexible {
         out.put_u8(0);
     }
-    body.encode(&mut out, codec_version(key, version))
+    body.encode(&mut out, version)
         .map_err(|error| refused(error.to_string()))?;
     debug_assert_eq!(
         out.len(),

@@ -22,7 +22,7 @@ const fn api(key: ApiKey, min: i16, max: i16) -> ServedApi {
     }
 }
 
-/// The version ranges of Kafka 4.x, as far as the `kafka-protocol` crate supports them. Sorted by API key.
+/// The supported versions. Sorted by API key.
 pub const SERVED: &[ServedApi] = &[
     // Advertised from version 0, because librdkafka up to 2.11.0 compresses only if the broker lists versions 0 to 2 (KAFKA-18659). It still
     // sends version 3 or later.
@@ -108,21 +108,6 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
     SERVED.iter().find(|api| api.key as i16 == key)
 }
 
-/// The version with which the `kafka-protocol` crate decodes and encodes a message of `version`. A version that the crate lacks can still be
-/// supported if it has the wire layout of an earlier version.
-#[inline]
-pub fn codec_version(key: ApiKey, version: i16) -> i16 {
-    match (key, version) {
-        (ApiKey::ListOffsets, 11) => 10,
-        // In these two APIs, the newer version only adds a response field, which the handler writes itself.
-        (ApiKey::DescribeLogDirs, 5) => 4,
-        (ApiKey::DescribeShareGroupOffsets, 1) => 0,
-        // The handlers of these two APIs extract the fields that version 2 adds to the request, and encode the response themselves.
-        (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, 2) => 1,
-        _ => version,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,7 +121,7 @@ mod tests {
         for api in SERVED {
             let reach = api.key.valid_versions();
             assert!(
-                reach.min <= api.min && codec_version(api.key, api.max) <= reach.max,
+                reach.min <= api.min && api.max <= reach.max,
                 "{api:?}, the codec has {reach}"
             );
             assert!(

@@ -11,7 +11,7 @@ use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGro
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, ApiKey, DeleteShareGroupOffsetsRequest,
-    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
 use serde::Serialize;
 
@@ -22,10 +22,6 @@ use crate::groups::{about, group_id};
 use crate::metadata::{TopicPartition, by_topic, topic_name};
 use corelog_base::model::Offset;
 use corelog_base::protocol::own_tags::SHARE_TOTALS;
-use corelog_base::protocol::varint;
-
-/// The first version of DescribeShareGroupOffsets that has the lag.
-const LAG_FROM: i16 = 1;
 
 /// A share group's record counts since the start offset was last reset. They are `null` if the broker is not Corelog, or there is no start offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -87,88 +83,47 @@ pub fn offsets(cluster: &mut Cluster, group: &str) -> Result<ShareOffsets, Clien
         .with_topics(None);
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![all_topics]);
     cluster.ask_coordinator(group, |broker| {
-        let (version, body) = broker.call_undecoded(&request)?;
-        read_offsets(broker, group, version, Fields(&body))
+        let response = broker.call(&request)?;
+        read_offsets(broker, group, &response)
     })
 }
 
 fn read_offsets(
     broker: &Connection,
     group: &str,
-    version: i16,
-    mut fields: Fields<'_>,
+    response: &DescribeShareGroupOffsetsResponse,
 ) -> Result<ShareOffsets, ClientError> {
     let api = ApiKey::DescribeShareGroupOffsets;
-    let _throttle_time_ms = fields.0.get_i32();
-    let group_count = fields.length();
-    if group_count != 1 {
+    let [described] = &response.groups[..] else {
+        let group_count = response.groups.len();
         return Err(broker.protocol(format!(
             "a {api:?} response with {group_count} groups instead of one"
         )));
-    }
-    let _group = fields.string();
+    };
     let mut offsets = BTreeMap::new();
-    for _ in 0..fields.length() {
-        let topic = fields.string();
-        let _topic_id = fields.0.get_u128();
-        for _ in 0..fields.length() {
-            let name = TopicPartition::new(&topic, fields.0.get_i32());
-            let start = Offset(fields.0.get_i64());
-            let _leader_epoch = fields.0.get_i32();
-            let lag = (version >= LAG_FROM)
-                .then(|| fields.0.get_i64())
-                .filter(|lag| *lag >= 0);
-            let (code, message) = (fields.0.get_i16(), fields.string());
-            broker.refuse_error(api, &about_offset(group, &name), code, Some(&message))?;
-            let totals = fields.end_struct();
-            if start.0 >= 0 {
-                offsets.insert(name, ShareOffset { start, lag, totals });
+    for topic in &described.topics {
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(&topic.topic_name, partition.partition_index);
+            let (code, message) = (partition.error_code, partition.error_message.as_deref());
+            broker.refuse_error(api, &about_offset(group, &name), code, message)?;
+            let tagged = partition.unknown_tagged_fields.get(&SHARE_TOTALS);
+            let mut counts = tagged.cloned().unwrap_or_default();
+            let offset = ShareOffset {
+                start: Offset(partition.start_offset),
+                lag: Some(partition.lag).filter(|lag| *lag >= 0),
+                totals: Totals {
+                    redeliveries: counts.try_get_i64().ok(),
+                    given_up: counts.try_get_i64().ok(),
+                },
+            };
+            if offset.start.0 >= 0 {
+                offsets.insert(name, offset);
             }
         }
-        fields.end_struct();
     }
-    let (code, message) = (fields.0.get_i16(), fields.string());
-    broker.refuse_error(api, &about(group), code, Some(&message))?;
+    let message = described.error_message.as_deref();
+    broker.refuse_error(api, &about(group), described.error_code, message)?;
     Ok(ShareOffsets(offsets))
-}
-
-/// The unread bytes of a response in the flexible encoding. The connection has already validated the response's structure, so no read can fail.
-struct Fields<'a>(&'a [u8]);
-
-impl<'a> Fields<'a> {
-    fn varint(&mut self) -> usize {
-        varint::read(&mut self.0).expect("the response has its shape") as usize
-    }
-
-    /// Reads the length of an array or a string. Null counts as empty.
-    fn length(&mut self) -> usize {
-        self.varint().saturating_sub(1)
-    }
-
-    fn bytes(&mut self, count: usize) -> &'a [u8] {
-        self.0
-            .split_off(..count)
-            .expect("the response has its shape")
-    }
-
-    fn string(&mut self) -> String {
-        let length = self.length();
-        String::from_utf8_lossy(self.bytes(length)).into_owned()
-    }
-
-    /// Reads the tagged fields that end a struct. Skips all but Corelog's `SHARE_TOTALS`.
-    fn end_struct(&mut self) -> Totals {
-        let mut totals = Totals::default();
-        for _ in 0..self.varint() {
-            let (tag, size_bytes) = (self.varint(), self.varint());
-            let mut value = self.bytes(size_bytes);
-            if tag == SHARE_TOTALS as usize {
-                totals.redeliveries = value.try_get_i64().ok();
-                totals.given_up = value.try_get_i64().ok();
-            }
-        }
-        totals
-    }
 }
 
 /// Resets the group's start offsets, and creates the group if it does not exist. The group must have no members. It also forgets which records

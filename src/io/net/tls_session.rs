@@ -171,7 +171,7 @@ impl TlsSession {
             room_bytes -= bytes;
             Some(IoSlice::new(&part[..bytes]))
         });
-        let taken: SmallVec<[IoSlice<'_>; 16]> = taken.collect();
+        let taken: SmallVec<IoSlice<'_>, 16> = taken.collect();
         let plaintext_bytes = self.tls.writer().write_vectored(&taken)?;
         UNSENT_BYTES.set(UNSENT_BYTES.get() + plaintext_bytes);
         Ok(Unsent { plaintext_bytes })

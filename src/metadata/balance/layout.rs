@@ -10,7 +10,7 @@ use corelog_base::model::NodeId;
 
 /// A broker's index in `Layout::brokers`. The indexes follow the order of the node ids.
 pub(super) type BrokerIndex = usize;
-pub(super) type Replicas = SmallVec<[BrokerIndex; 4]>;
+pub(super) type Replicas = SmallVec<BrokerIndex, 4>;
 
 pub(super) struct Layout {
     brokers: Vec<Load>,
@@ -42,7 +42,7 @@ pub(super) struct Placed {
     pub is_pinned: bool,
     original: Replicas,
     is_internal: bool,
-    shards: SmallVec<[(NodeId, u16); 4]>,
+    shards: SmallVec<(NodeId, u16), 4>,
 }
 
 impl Layout {

@@ -69,7 +69,7 @@ impl TailCache {
     ) -> usize {
         let Pieces { pieces, admitted } = &mut *self.0.borrow_mut();
         let (count_before, mut charged_bytes) = (admitted.len(), 0);
-        let new: SmallVec<[_; 4]> = pieces.drain(count_before..).collect();
+        let new: SmallVec<_, 4> = pieces.drain(count_before..).collect();
         for written in new {
             charged_bytes += packer.pack(written, cache_bytes, |piece, charge| {
                 pieces.push_back(piece);

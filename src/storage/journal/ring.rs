@@ -326,9 +326,9 @@ impl Ring {
             tail,
             ..self.header
         };
-        let mut body = SmallVec::<[u8; 64]>::from_slice(&header.body());
+        let mut body = SmallVec::<u8, 64>::from(&header.body()[..]);
         if self.buffered_below.0 > 0 {
-            body.extend_from_slice(&self.buffered_below.0.to_le_bytes());
+            body.extend(&self.buffered_below.0.to_le_bytes());
         }
         FilePosition(slots::encode_into(
             JOURNAL_VERSION,

@@ -149,7 +149,7 @@ fn decode_with_digest(
         if row.batches.is_empty() || row.batches.len() > PRODUCER_BATCHES_REMEMBERED {
             return Err(FrameDamage::Body.into());
         }
-        let batches: SmallVec<_> = row.batches.iter().map(BatchRow::remembered).collect();
+        let batches: SmallVec<_, _> = row.batches.iter().map(BatchRow::remembered).collect();
         let entry = ProducerEntry::restored(
             ProducerEpoch(row.epoch),
             batches,

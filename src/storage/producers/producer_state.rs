@@ -108,7 +108,7 @@ pub struct ActiveProducer {
 pub(crate) struct ProducerEntry {
     pub(crate) epoch: ProducerEpoch,
     /// The remembered batches, oldest first. Never empty.
-    pub(crate) batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
+    pub(crate) batches: SmallVec<RememberedBatch, PRODUCER_BATCHES_REMEMBERED>,
     /// How many consecutive sequences, ending with the last sequence, are known to have been appended.
     pub(crate) sequences_known: u32,
     /// When this replica learned of the last batch, by the monotonic clock.
@@ -235,7 +235,7 @@ impl ProducerState {
             return;
         }
         self.follow_leader_limit();
-        let batches = SmallVec::from_slice(&[remembered]);
+        let batches = SmallVec::from([remembered]);
         let sequences_known = remembered.sequence_count();
         let entry = ProducerEntry {
             epoch: batch.epoch,
@@ -415,7 +415,7 @@ impl ProducerState {
 impl ProducerEntry {
     pub(crate) fn restored(
         epoch: ProducerEpoch,
-        batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
+        batches: SmallVec<RememberedBatch, PRODUCER_BATCHES_REMEMBERED>,
         sequences_known: u32,
         now_ns: u64,
     ) -> Self {
@@ -483,7 +483,7 @@ impl ProducerEntry {
         {
             let before = lost.first_sequence.plus(i32::MAX);
             (self.epoch, self.sequences_known) = (lost.epoch, 0);
-            self.batches = SmallVec::from_slice(&[RememberedBatch {
+            self.batches = SmallVec::from([RememberedBatch {
                 first_sequence: before,
                 last_sequence: before,
                 base_offset: Offset::UNKNOWN,

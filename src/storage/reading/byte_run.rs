@@ -9,7 +9,7 @@ use corelog_base::model::FilePosition;
 pub struct ByteRun {
     start: FilePosition,
     end: FilePosition,
-    pieces: SmallVec<[Bytes; 4]>,
+    pieces: SmallVec<Bytes, 4>,
     buffer_bytes: usize,
 }
 
@@ -99,7 +99,7 @@ impl ByteRun {
         );
         let mut skip = (start.0 - self.start.0) as usize;
         let mut take = (end.0 - start.0) as usize;
-        let mut pieces: SmallVec<[Bytes; 4]> = SmallVec::new();
+        let mut pieces: SmallVec<Bytes, 4> = SmallVec::new();
         for mut piece in self.pieces.drain(..) {
             let front = skip.min(piece.len());
             let _ = piece.split_to(front);
@@ -132,7 +132,7 @@ impl ByteRun {
         std::mem::replace(self, rest).into_range(start, at)
     }
 
-    pub fn into_pieces(self) -> SmallVec<[Bytes; 4]> {
+    pub fn into_pieces(self) -> SmallVec<Bytes, 4> {
         self.pieces
     }
 

@@ -61,7 +61,7 @@ struct Shared {
 
 /// The cache blocks that one read's bytes came from.
 #[derive(Default)]
-pub struct SourceBlocks(SmallVec<[Rc<Block>; 2]>);
+pub struct SourceBlocks(SmallVec<Rc<Block>, 2>);
 
 impl FromIterator<Rc<Block>> for SourceBlocks {
     fn from_iter<I: IntoIterator<Item = Rc<Block>>>(blocks: I) -> Self {

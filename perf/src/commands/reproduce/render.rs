@@ -1,6 +1,6 @@
 //! Renders the report as text and as an HTML page. Both open with the verdict and end with the command lines.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::checks::{METRICS, Metric, Unit};
 use super::full_load;
@@ -136,7 +136,7 @@ pub fn page(report: &ReproduceReport) -> String {
 }
 
 /// A chart of the busiest broker's resource use in the full-load runs or, without those, in the prediction check.
-fn opening_chart(report: &ReproduceReport) -> Markup {
+fn opening_chart(report: &ReproduceReport) -> Html {
     if let Some(full_load) = &report.full_load {
         let rows = full_load.runs.iter().flat_map(|run| {
             let rates = [
@@ -175,7 +175,7 @@ fn opening_chart(report: &ReproduceReport) -> Markup {
     predicted_against_measured(&caption, &rates.map(row).collect::<Vec<_>>(), rate)
 }
 
-fn chart(metric: &Metric, window: &Window) -> Markup {
+fn chart(metric: &Metric, window: &Window) -> Html {
     let brokers = window.predicted.keys().zip(metric.values(window));
     let rows = brokers.map(|(node, [predicted, measured])| Prediction {
         label: format!("broker {node}"),

@@ -1,6 +1,6 @@
 //! The HTML report of a series of runs: a summary of all cases (workloads), then each case with its runs, then ratios and command lines.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::SeriesReport;
 use super::case::override_note;
@@ -71,7 +71,7 @@ pub fn html(report: &SeriesReport) -> String {
     page(&heading, &body)
 }
 
-fn all_cases(report: &SeriesReport) -> Markup {
+fn all_cases(report: &SeriesReport) -> Html {
     let has_cases = report.cases.len() > 1;
     let charts = |case: &CaseReport| {
         html! {
@@ -118,7 +118,7 @@ fn answer_of_all(cases: &[CaseReport]) -> String {
 
 /// Draws each case's throughput as bars. Cases are different loads, so a line through them would mean nothing.
 /// A fixed rate shows no limit, so such cases are left out. If all have one, the chart shows CPU.
-fn throughput_chart(cases: &[CaseReport]) -> Markup {
+fn throughput_chart(cases: &[CaseReport]) -> Html {
     let highest = cases.iter().filter_map(|case| {
         let is_search = case
             .run
@@ -152,7 +152,7 @@ fn throughput_chart(cases: &[CaseReport]) -> Markup {
 }
 
 /// Renders the table of each cluster's medians and their ratio. Cases and load steps are heading rows, so that the numbers fit on a phone.
-fn overview(report: &SeriesReport) -> Markup {
+fn overview(report: &SeriesReport) -> Html {
     let contenders = report
         .cases
         .first()
@@ -195,7 +195,7 @@ fn median(cell: &Option<Cell>) -> String {
 }
 
 /// Renders one case, with links to the reports of its runs. `scripts/pack-results` replaces these links when it archives the runs.
-fn case_section(index: usize, case: &CaseReport, charts: Markup) -> Markup {
+fn case_section(index: usize, case: &CaseReport, charts: Html) -> Html {
     html! {
         h2 id=(anchor(index)) { (case.name) }
         @if !case.what.is_empty() { p { (case.what) } }

@@ -5,7 +5,7 @@ use corelog_sizing::notation::{bytes, bytes_per_s, count, share};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::topic_load::SpaceRule;
 use corelog_sizing::topic_shares::TopicShare;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::output::columns::{Column, Columns};
 use crate::output::page::bars::{Bar, Group, Scale, bars};
@@ -41,7 +41,7 @@ pub fn line(estimate: &Estimate) -> Option<String> {
     ))
 }
 
-pub fn chart(estimate: &Estimate) -> Markup {
+pub fn chart(estimate: &Estimate) -> Html {
     let (shown, rest) = estimate
         .topics
         .split_at(estimate.topics.len().min(BARS_MAX));
@@ -120,7 +120,7 @@ pub fn text(estimate: &Estimate, columns: Columns) -> String {
     )
 }
 
-pub fn section(estimate: &Estimate) -> Markup {
+pub fn section(estimate: &Estimate) -> Html {
     html! {
         h2 { (heading(estimate)) }
         @for topic in estimate.topics.iter().take(ROWS_MAX) { (row(&topic.name, &share(topic.share), &details(topic))) }

@@ -6,7 +6,7 @@ use corelog_sizing::estimate::Estimate;
 use corelog_sizing::notation::{bytes_per_s, count};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::walkthrough::{self, Walkthrough};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::outcome::{Sides, Sizing};
 use crate::input::quantity::Percent;
@@ -15,7 +15,7 @@ use crate::output::page::series::{Known, Series};
 use crate::output::plural::counted;
 
 /// Draws the utilization chart. Returns empty markup if no machine type in the `--machines` file can carry the load.
-pub fn chart(sizing: &Sizing) -> Markup {
+pub fn chart(sizing: &Sizing) -> Html {
     match (sizing, deciding_estimate(sizing)) {
         (_, Some(estimate)) => of_estimate(estimate),
         (Sizing::Sides(sides), None) => of_sides(sides),
@@ -47,7 +47,7 @@ fn brokers(estimate: &Estimate) -> String {
     counted(count(estimate.chosen_brokers.value), "broker")
 }
 
-fn of_estimate(estimate: &Estimate) -> Markup {
+fn of_estimate(estimate: &Estimate) -> Html {
     let lost_count = estimate.demand.lost_broker_count.value;
     // The bar for several lost brokers includes their healing, and takes that bar's colour.
     let heals = estimate.answer.lost_broker == LostBroker::Heal && lost_count == 1;
@@ -82,7 +82,7 @@ fn of_estimate(estimate: &Estimate) -> Markup {
     figure(&caption, &groups, estimate.headroom_percent)
 }
 
-fn of_sides(sides: &Sides) -> Markup {
+fn of_sides(sides: &Sides) -> Html {
     let series = Series::clusters(sides.sides.iter().map(|side| side.name.as_str()));
     let estimates = sides
         .sides
@@ -110,7 +110,7 @@ fn of_sides(sides: &Sides) -> Markup {
 }
 
 /// Draws the chart for `size --reference` without `--from` reports. That example models only disk bandwidth, spread evenly over the brokers.
-fn of_assumptions(reference: &Walkthrough) -> Markup {
+fn of_assumptions(reference: &Walkthrough) -> Html {
     let (part, load) = (&reference.text, walkthrough::demand(1));
     let stored = (load.ingest_bytes_per_s.value * load.replication_factor.value) as f64;
     let capacity = part.disk_bytes_per_s.value as f64;
@@ -128,7 +128,7 @@ fn of_assumptions(reference: &Walkthrough) -> Markup {
     figure(&caption, &groups, reference.headroom_percent)
 }
 
-fn figure(caption: &str, groups: &[Group], headroom: Percent) -> Markup {
+fn figure(caption: &str, groups: &[Group], headroom: Percent) -> Html {
     let target = Some(f64::from(headroom.hundredths) / f64::from(Percent::ALL.hundredths));
     html! {
         (bars(caption, groups, Scale::Utilization { target }))

@@ -8,7 +8,7 @@ use corelog_sizing::machines::Ranking;
 use corelog_sizing::notation::{bytes_per_s, count};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::walkthrough::{self, Part, Walkthrough};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::chart::{self, Curve};
 use super::cores_rows;
@@ -46,7 +46,7 @@ pub fn of(sizing: &Sizing) -> String {
     page(&heading, &body(sizing))
 }
 
-fn body(sizing: &Sizing) -> Markup {
+fn body(sizing: &Sizing) -> Html {
     let summary = Summary::of(sizing);
     let derivation = match sizing {
         Sizing::Estimate(sized) => estimate(sized),
@@ -106,7 +106,7 @@ fn headline(sizing: &Sizing, of_summary: &str) -> String {
     }
 }
 
-fn estimate(estimate: &Estimate) -> Markup {
+fn estimate(estimate: &Estimate) -> Html {
     let demand = &estimate.demand;
     let chosen = count(estimate.chosen_brokers.value);
     html! {
@@ -123,7 +123,7 @@ fn estimate(estimate: &Estimate) -> Markup {
     }
 }
 
-fn walkthrough(walkthrough: &Walkthrough) -> Markup {
+fn walkthrough(walkthrough: &Walkthrough) -> Html {
     let part = &walkthrough.text;
     let headroom = walkthrough.headroom_percent;
     let mut curves = assumed_curves(part, headroom);
@@ -151,7 +151,7 @@ fn walkthrough(walkthrough: &Walkthrough) -> Markup {
     }
 }
 
-fn machines(ranking: &Ranking) -> Markup {
+fn machines(ranking: &Ranking) -> Html {
     let unsuitable: Vec<String> = ranking
         .unsuitable
         .iter()
@@ -166,7 +166,7 @@ fn machines(ranking: &Ranking) -> Markup {
     }
 }
 
-fn costs(ranking: &Ranking) -> Markup {
+fn costs(ranking: &Ranking) -> Html {
     let groups = ranking.ranked.iter().take(COST_BARS_MAX).map(|ranked| {
         let cost = ranked.cost_per_month;
         let parts = [
@@ -190,14 +190,14 @@ fn costs(ranking: &Ranking) -> Markup {
     bars("The cheapest clusters", &groups, Scale::Shared)
 }
 
-fn rows(title: &str, rows: &[Row]) -> Markup {
+fn rows(title: &str, rows: &[Row]) -> Html {
     html! {
         h2 { (title) }
         @for (name, value, note) in rows { (row(name, value, note)) }
     }
 }
 
-fn lines(title: &str, lines: &[Line]) -> Markup {
+fn lines(title: &str, lines: &[Line]) -> Html {
     html! {
         h2 { (title) }
         @for line in lines {
@@ -210,7 +210,7 @@ fn lines(title: &str, lines: &[Line]) -> Markup {
     }
 }
 
-fn constraints(estimate: &Estimate) -> Markup {
+fn constraints(estimate: &Estimate) -> Html {
     let chosen = count(estimate.chosen_brokers.value);
     html! {
         h2 { "Constraints" }
@@ -241,7 +241,7 @@ fn constraints(estimate: &Estimate) -> Markup {
     }
 }
 
-fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Markup {
+fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Html {
     let svg = chart::brokers_against_ingest(ingest_bytes_per_s, curves);
     let key = curves.iter().map(|curve| &curve.series);
     html! {

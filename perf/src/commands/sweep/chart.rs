@@ -1,6 +1,6 @@
 //! A sweep's conclusion and its chart. Both show one metric at one step of each point.
 
-use maud::Markup;
+use maud::Html;
 
 use super::table::{SweepRow, SweepTable};
 use crate::output::columns::{Column, Columns};
@@ -87,7 +87,7 @@ impl SweepTable {
     }
 
     /// One group of bars for each value of the first flag.
-    pub fn html_chart(&self) -> Markup {
+    pub fn html_chart(&self) -> Html {
         let chart = self.charted();
         let key_of = |row: &SweepRow| {
             let second = self.names.iter().zip(&row.values).skip(1);

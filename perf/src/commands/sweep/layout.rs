@@ -1,6 +1,6 @@
 //! Lays out a sweep's table, with the same cells for the terminal and for the page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::table::{COLUMNS, Outcome, SweepRow, SweepTable};
 use crate::output::columns::{Column, Columns};
@@ -53,7 +53,7 @@ impl SweepTable {
         Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n")
     }
 
-    pub fn html_table(&self) -> Markup {
+    pub fn html_table(&self) -> Html {
         let Layout { columns, sections } = self.layout(Detail::Full);
         let class =
             |kind: &Column| matches!(kind, Column::Number | Column::Range).then_some("number");

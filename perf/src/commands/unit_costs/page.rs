@@ -1,6 +1,6 @@
 //! The HTML report of `unit-costs`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::print::{cost_rows, replication_verdicts, text, verdict};
 use super::report::UnitCostsReport;
@@ -52,7 +52,7 @@ fn sentence(report: &UnitCostsReport) -> String {
     )
 }
 
-fn checks(report: &UnitCostsReport) -> Markup {
+fn checks(report: &UnitCostsReport) -> Html {
     let replicated = report.replication.iter();
     let replicated = replicated.map(|costs| ("with replication", &costs.check));
     let checks = [("mixed load", &report.check)]
@@ -68,7 +68,7 @@ fn checks(report: &UnitCostsReport) -> Markup {
     predicted_against_measured("Broker CPU, predicted against measured", &predictions, show)
 }
 
-fn runs(report: &UnitCostsReport) -> Markup {
+fn runs(report: &UnitCostsReport) -> Html {
     html! {
         h2 { "Runs" }
         div class="wide" { table {

@@ -1,6 +1,6 @@
 //! Horizontal bar charts. Their lengths are percentages of the page's width, so their text keeps its size on a phone.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::charts::keyed_figure;
 use super::series::{Known, Series};
@@ -71,7 +71,7 @@ pub fn predicted_against_measured(
     caption: &str,
     predictions: &[Prediction],
     show: impl Fn(f64) -> String,
-) -> Markup {
+) -> Html {
     let group = |row: &Prediction| Group {
         label: row.label.clone(),
         bars: vec![
@@ -84,7 +84,7 @@ pub fn predicted_against_measured(
 }
 
 /// Draws a bar chart in which every bar starts at zero. Returns empty markup if there are no bars.
-pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Markup {
+pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Html {
     let groups: Vec<&Group> = groups
         .iter()
         .filter(|group| !group.bars.is_empty())
@@ -130,7 +130,7 @@ pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Markup {
     keyed_figure(caption, &svg.into_string(), key)
 }
 
-fn draw(bar: &Bar, top_px: usize, full: f64, scale: Scale) -> Markup {
+fn draw(bar: &Bar, top_px: usize, full: f64, scale: Scale) -> Html {
     let x = |value: f64| format!("{:.2}%", value / full * BAR_WIDTH_PERCENT_MAX);
     let height_px = BAR_HEIGHT_PX - 2;
     let starts = bar.parts.iter().scan(0.0, |end, (_, value)| {

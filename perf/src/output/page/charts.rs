@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use plotters::coord::ranged1d::{AsRangedCoord, Ranged, ValueFormatter};
 use plotters::prelude::*;
 
@@ -46,7 +46,7 @@ pub struct Axes<'a> {
 }
 
 /// Draws lines on linear axes that begin at zero. Returns empty markup if there are no points.
-pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
+pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Html {
     let (x_max, y_max) = maxima(lines);
     let svg = |svg: &mut String| {
         let x_label = |x: &f64| number(*x);
@@ -64,7 +64,7 @@ pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
 }
 
 /// Draws points of (MB/s, ms). `x` labels the throughput axis. The latency axis is logarithmic, because latency grows a hundredfold near saturation.
-pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Markup {
+pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Html {
     let axes = Axes {
         x,
         y: "ms",
@@ -80,7 +80,7 @@ pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Mar
 }
 
 /// Draws latency by percentile as HdrHistogram does: the x axis counts the percentile's nines. Points are (quantile, ms).
-pub fn percentiles(caption: &str, lines: &[Line]) -> Markup {
+pub fn percentiles(caption: &str, lines: &[Line]) -> Html {
     let by_nines: Vec<Line> = lines
         .iter()
         .map(|line| Line {
@@ -138,7 +138,7 @@ fn maxima(lines: &[Line]) -> (f64, f64) {
         })
 }
 
-fn drawn(caption: &str, lines: &[Line], draw: impl Fn(&mut String)) -> Markup {
+fn drawn(caption: &str, lines: &[Line], draw: impl Fn(&mut String)) -> Html {
     if lines.iter().all(|line| line.points.is_empty()) {
         return html! {};
     }
@@ -153,11 +153,11 @@ pub fn keyed_figure<'a>(
     caption: &str,
     svg: &str,
     key: impl IntoIterator<Item = &'a Series>,
-) -> Markup {
+) -> Html {
     html! {
         figure {
             h3 { (caption) }
-            (PreEscaped(svg))
+            (Html::from_already_escaped(svg.to_owned()))
             figcaption {
                 @for series in key {
                     span class="key" { i style={ "background: " (series.css_colour()) } {} (series.name) }

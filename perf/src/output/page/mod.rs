@@ -8,12 +8,12 @@ pub mod bars;
 pub mod charts;
 pub mod series;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 const STYLE: &str = include_str!("page.css");
 
 /// A whole page; `body` comes below its heading.
-pub fn page(heading: &str, body: &Markup) -> String {
+pub fn page(heading: &str, body: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -21,7 +21,7 @@ pub fn page(heading: &str, body: &Markup) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "corelog-perf: " (heading) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 h1 { (heading) }
@@ -34,12 +34,12 @@ pub fn page(heading: &str, body: &Markup) -> String {
 }
 
 /// Renders the one-sentence result at the top of a page. Exactly one chart follows it.
-pub fn answer(sentence: &str) -> Markup {
+pub fn answer(sentence: &str) -> Html {
     html! { p class="answer" { (sentence) } }
 }
 
 /// Renders the last section of a page: the command lines that produced it.
-pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Markup {
+pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Html {
     html! {
         h2 { "Command lines" }
         @for line in lines { pre class="command" { (line) } }
@@ -47,7 +47,7 @@ pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Markup {
 }
 
 /// A named value with a note below it.
-pub fn row(name: &str, value: &str, note: &str) -> Markup {
+pub fn row(name: &str, value: &str, note: &str) -> Html {
     html! {
         div class="row" {
             span { (name) }
@@ -58,7 +58,7 @@ pub fn row(name: &str, value: &str, note: &str) -> Markup {
 }
 
 /// Caveats for the values above them.
-pub fn remarks(remarks: &[String]) -> Markup {
+pub fn remarks(remarks: &[String]) -> Html {
     html! { @for remark in remarks { p class="remark" { (remark) } } }
 }
 

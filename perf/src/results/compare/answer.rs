@@ -1,6 +1,6 @@
 //! The one-sentence conclusion of a comparison, and the chart that shows it.
 
-use maud::Markup;
+use maud::Html;
 
 use super::comparison::{Comparison, Row};
 use super::headline::{headline, not_sustained};
@@ -95,7 +95,7 @@ impl Comparison {
     }
 
     /// Draws the main chart: latency against throughput if a side measured two or more fixed rates, or else the headline medians as bars.
-    pub fn chart(&self) -> Markup {
+    pub fn chart(&self) -> Html {
         self.latency_chart(Metric::P99).unwrap_or_else(|| {
             let rows = self.main_rows().into_iter();
             let groups: Vec<Group> = rows.map(|(name, row)| self.group(name, row)).collect();
@@ -117,7 +117,7 @@ impl Comparison {
     }
 
     /// Draws the latency `metric` against throughput, with one line of medians per side. None unless a side has at least two points.
-    pub fn latency_chart(&self, metric: Metric) -> Option<Markup> {
+    pub fn latency_chart(&self, metric: Metric) -> Option<Html> {
         let line = |(side, series): (usize, Series)| {
             let rows = self.rows.iter().filter(|row| row.metric == metric);
             let point = |row: &Row| {

@@ -1,6 +1,6 @@
 //! Renders the comparison as an HTML page or as part of a page.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::chart::ratios;
 use super::comparison::{Cell, Comparison, Row};
@@ -32,13 +32,13 @@ pub fn page(comparison: &Comparison) -> String {
 }
 
 /// Draws the p50 and p99.9 latency curves. `Comparison::chart` draws the p99 curve.
-pub fn other_charts(comparison: &Comparison) -> Markup {
+pub fn other_charts(comparison: &Comparison) -> Html {
     let charts = [Metric::P50, Metric::P999].map(|metric| comparison.latency_chart(metric));
     html! { div class="charts" { @for chart in charts.into_iter().flatten() { (chart) } } }
 }
 
 /// Describes each side of the comparison, with the caveats: steady-state checks, excluded runs and test conditions that differ.
-pub fn sides(comparison: &Comparison) -> Markup {
+pub fn sides(comparison: &Comparison) -> Html {
     html! {
         @for (number, side) in comparison.sides.iter().enumerate() {
             p { b { (letter(number)) ": " (side.name) } ", "
@@ -58,7 +58,7 @@ pub fn sides(comparison: &Comparison) -> Markup {
 }
 
 /// Every metric with its ratio to the first side, as a table and as bars.
-pub fn ratio_tables(comparison: &Comparison) -> Markup {
+pub fn ratio_tables(comparison: &Comparison) -> Html {
     html! {
         div class="wide" { table class="compared" {
             tr {
@@ -77,14 +77,14 @@ pub fn ratio_tables(comparison: &Comparison) -> Markup {
             @if let Some(svg) = ratios(comparison, side) {
                 figure {
                     h3 { (letter(side)) " relative to A (green is better, red is worse, grey is inconclusive)" }
-                    (PreEscaped(svg))
+                    (Html::from_already_escaped(svg))
                 }
             }
         }
     }
 }
 
-fn table_row(row: &Row) -> Markup {
+fn table_row(row: &Row) -> Html {
     html! {
         tr {
             (metric_cell(row))
@@ -96,12 +96,12 @@ fn table_row(row: &Row) -> Markup {
     }
 }
 
-pub fn metric_cell(row: &Row) -> Markup {
+pub fn metric_cell(row: &Row) -> Html {
     html! { td { (row.metric) " " small { (row.unit) } } }
 }
 
 /// The ratio to the first side, and the verdict.
-pub fn ratio_cell(cell: Option<&Cell>) -> Markup {
+pub fn ratio_cell(cell: Option<&Cell>) -> Html {
     html! {
         td {
             @if let Some(difference) = cell.and_then(|cell| cell.against_first) {
@@ -112,7 +112,7 @@ pub fn ratio_cell(cell: Option<&Cell>) -> Markup {
     }
 }
 
-fn value(cell: &Cell) -> Markup {
+fn value(cell: &Cell) -> Html {
     html! {
         (number(cell.median))
         @if cell.values.len() > 1 { " " small { "(" (number(cell.min)) "\u{2013}" (number(cell.max)) ")" } }

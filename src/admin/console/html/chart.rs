@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::units;
 use crate::console::history::Point;
@@ -17,7 +17,7 @@ const HEIGHT: f32 = 200.0;
 const SPANS_SECONDS: [f32; 5] = [60.0, 300.0, 900.0, 1800.0, 3600.0];
 
 /// Draws one or two lines.
-pub fn chart(title: &str, points: &[Point], lines: &[Line], format: fn(f64) -> String) -> Markup {
+pub fn chart(title: &str, points: &[Point], lines: &[Line], format: fn(f64) -> String) -> Html {
     let values = lines
         .iter()
         .flat_map(|(_, read)| points.iter().filter_map(read));

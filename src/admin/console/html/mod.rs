@@ -11,7 +11,7 @@ pub(super) mod table;
 pub(super) mod units;
 
 use axum::http::StatusCode;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::pages::{Context, Page};
 use super::survey::Coverage;
@@ -52,7 +52,7 @@ const PENDING_RELOAD_SECONDS: u32 = 2;
 /// A page that the node refuses only for now, as during its start, reloads after this time.
 const REFUSED_RELOAD_SECONDS: u32 = 10;
 
-pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
+pub(super) fn document(context: &Context, page: &impl Page) -> Html {
     let (path, node) = (context.query.path(), &context.console.node);
     let is_pending = page
         .coverage()
@@ -112,7 +112,7 @@ pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
 }
 
 /// A page without sections or facts about the node, for a request that is not admitted.
-pub(super) fn refusal(status: StatusCode, reason: &str, user: Option<&Principal>) -> Markup {
+pub(super) fn refusal(status: StatusCode, reason: &str, user: Option<&Principal>) -> Html {
     let title = status.canonical_reason().unwrap_or_default();
     let is_temporary = status == StatusCode::SERVICE_UNAVAILABLE;
     html! {
@@ -130,7 +130,7 @@ pub(super) fn refusal(status: StatusCode, reason: &str, user: Option<&Principal>
     }
 }
 
-fn head(title: &str, reload_seconds: Option<u32>) -> Markup {
+fn head(title: &str, reload_seconds: Option<u32>) -> Html {
     html! {
         head {
             meta charset="utf-8";
@@ -144,13 +144,13 @@ fn head(title: &str, reload_seconds: Option<u32>) -> Markup {
     }
 }
 
-fn signed_in(user: Option<&Principal>) -> Markup {
+fn signed_in(user: Option<&Principal>) -> Html {
     html! {
         small { @if let Some(user) = user { "Signed in as " (parts::name(&user.to_string())) } @else { "Not signed in" } }
     }
 }
 
-fn gaps(coverage: &Coverage) -> Markup {
+fn gaps(coverage: &Coverage) -> Html {
     html! {
         @if coverage.age_seconds.is_none() {
             p.notice { "The brokers have not answered yet. This page reloads by itself." }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::units;
 use corelog_base::model::TopicName;
@@ -42,34 +42,34 @@ pub fn shortened(text: &str) -> Cow<'_, str> {
 }
 
 /// Renders a name that a client chose. `bdi` keeps any Unicode direction marks in it from reordering the text around it.
-pub fn name(text: &str) -> Markup {
+pub fn name(text: &str) -> Html {
     html! { bdi { (shortened(text)) } }
 }
 
 /// Renders a link to a topic's page, or plain text if the name is not a valid topic name: a group's assignment can name any text as a topic.
 /// Valid names need no URL encoding.
-pub fn topic_link(topic: &str) -> Markup {
+pub fn topic_link(topic: &str) -> Html {
     if TopicName::new(topic).is_err() {
         return name(topic);
     }
     html! { a href={ "/topics/" (topic) } { (name(topic)) } }
 }
 
-pub fn badge(tone: Tone, text: &str) -> Markup {
+pub fn badge(tone: Tone, text: &str) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
 /// One entry of a `dl.tiles` or a `dl.facts`.
-pub fn fact(label: &str, value: impl Render) -> Markup {
+pub fn fact(label: &str, value: impl ToHtml) -> Html {
     html! { div { dt { (label) } dd { (value) } } }
 }
 
-pub fn toned_fact(tone: Tone, label: &str, value: impl Render) -> Markup {
+pub fn toned_fact(tone: Tone, label: &str, value: impl ToHtml) -> Html {
     html! { div class=(tone.class()) { dt { (label) } dd { (value) } } }
 }
 
 /// A bar and its percentage. `ratio` is from 0 to 1.
-pub fn share(tone: Tone, ratio: f64) -> Markup {
+pub fn share(tone: Tone, ratio: f64) -> Html {
     html! {
         span class={ "share " (tone.class()) } {
             svg viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true" {

@@ -1,6 +1,6 @@
 //! Tables, with their search form, filters and links to further pages.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::units;
 use crate::console::query::{Paged, Query};
@@ -19,8 +19,8 @@ pub fn table<T>(
     columns: &[Column<'_>],
     rows: &[T],
     empty: &str,
-    cells: impl Fn(&T) -> Markup,
-) -> Markup {
+    cells: impl Fn(&T) -> Html,
+) -> Html {
     html! {
         @if rows.is_empty() {
             p.empty { (empty) }
@@ -33,7 +33,7 @@ pub fn table<T>(
     }
 }
 
-fn heading(column: Column<'_>) -> Markup {
+fn heading(column: Column<'_>) -> Html {
     html! {
         @match column {
             Column::Text(label) => th { (label) },
@@ -50,7 +50,7 @@ fn heading(column: Column<'_>) -> Markup {
 }
 
 /// Renders a search form that sets the query parameter `q`, returns to the first page and keeps the other parameters.
-pub fn search(query: &Query, placeholder: &str) -> Markup {
+pub fn search(query: &Query, placeholder: &str) -> Html {
     let kept = query
         .parameters()
         .filter(|(name, _)| !["q", "page"].contains(name));
@@ -64,7 +64,7 @@ pub fn search(query: &Query, placeholder: &str) -> Markup {
 }
 
 /// Renders a row of tabs. Each links to this page with the query `parameter` set to one value. `choices` has their labels and values.
-pub fn tabs(query: &Query, parameter: &str, choices: &[(&str, &str)]) -> Markup {
+pub fn tabs(query: &Query, parameter: &str, choices: &[(&str, &str)]) -> Html {
     html! {
         div.tabs {
             @for (label, value) in choices {
@@ -75,7 +75,7 @@ pub fn tabs(query: &Query, parameter: &str, choices: &[(&str, &str)]) -> Markup 
     }
 }
 
-pub fn pager<T>(query: &Query, paged: &Paged<T>) -> Markup {
+pub fn pager<T>(query: &Query, paged: &Paged<T>) -> Html {
     let to = |page: usize| query.link_with("page", &page.to_string());
     html! {
         @if paged.page_count > 1 {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::log_dirs::{self, LogDirRow, State};
@@ -211,7 +211,7 @@ impl Quorum {
         }
     }
 
-    pub(super) fn line(&self) -> Markup {
+    pub(super) fn line(&self) -> Html {
         html! {
             p.hint {
                 "Cluster " (self.cluster_id) " · "
@@ -238,7 +238,7 @@ impl NodeRow {
     }
 
     /// Renders the first cells of a node's row: its name, its state and its role in the controller quorum.
-    fn first_cells(&self) -> Markup {
+    fn first_cells(&self) -> Html {
         html! {
             td {
                 @if self.is_this_node {
@@ -266,7 +266,7 @@ impl NodeRow {
     }
 }
 
-pub(super) fn short_table(nodes: &[NodeRow]) -> Markup {
+pub(super) fn short_table(nodes: &[NodeRow]) -> Html {
     let columns = [
         Text("Node"),
         Text("State"),
@@ -310,7 +310,7 @@ impl Page for Brokers {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let columns = [
             Text("Node"),
             Text("State"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::groups::state_badge;
@@ -163,7 +163,7 @@ impl Page for GroupPage {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let Some(group) = &self.details else {
             return html! {};
         };

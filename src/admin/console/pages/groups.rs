@@ -1,6 +1,6 @@
 //! `/groups`: all consumer groups and share groups, the largest lag first.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page};
@@ -59,7 +59,7 @@ fn offline_partition_count(context: &Context) -> Option<usize> {
     Some(offline.count())
 }
 
-pub(super) fn state_badge(state: &str) -> Markup {
+pub(super) fn state_badge(state: &str) -> Html {
     let tone = match state {
         "Stable" => Tone::Good,
         "Empty" => Tone::Plain,
@@ -77,7 +77,7 @@ impl Page for Groups {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let mut columns = vec![
             Text("Group"),
             Text("State"),

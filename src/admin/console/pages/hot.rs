@@ -1,6 +1,6 @@
 //! `/topics/NAME/hot`: the hottest partitions, shards and keys of a topic.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError};
@@ -96,7 +96,7 @@ impl Page for Hot {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let Some(skew) = &self.measured else {
             return html! {};
         };
@@ -167,14 +167,14 @@ impl Page for Hot {
     }
 }
 
-fn key(hot: &HotKey) -> Markup {
+fn key(hot: &HotKey) -> Html {
     match &hot.key {
         Some(key) => parts::name(key),
         None => html! { small { "hidden, " (counted(hot.key_bytes, "byte")) } },
     }
 }
 
-fn load_cells(load: &Load, row_count: usize) -> Markup {
+fn load_cells(load: &Load, row_count: usize) -> Html {
     html! {
         td { (share(Tone::Warn.when(load.share * row_count as f64 >= HOT_FACTOR), load.share)) }
         td.n { (rate(load.records_per_s)) }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::messages::ApiKey;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::console::html::table::Column::{Number, Text};
@@ -74,7 +74,7 @@ impl Percentiles {
         }
     }
 
-    fn cells(&self) -> Markup {
+    fn cells(&self) -> Html {
         html! {
             td.n { (count(self.count)) }
             @for seconds in [self.p50_seconds, self.p99_seconds, self.p999_seconds, self.max_seconds] {
@@ -122,7 +122,7 @@ impl Latencies {
         }
     }
 
-    pub(super) fn tables(&self) -> Markup {
+    pub(super) fn tables(&self) -> Html {
         let times = ["Count", "p50", "p99", "p99.9", "Max"].map(Number);
         let stages = [&[Text("API"), Text("Stage")], &times[..]].concat();
         let requests = [

@@ -1,6 +1,6 @@
 //! The log directories of a broker, on `/brokers` and `/node`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::Context;
@@ -84,7 +84,7 @@ impl LogDirRow {
         }
     }
 
-    fn cells(&self) -> Markup {
+    fn cells(&self) -> Html {
         let (tone, state) = match self.state {
             State::Online => (Tone::Good, "online"),
             State::Cordoned => (Tone::Plain, "cordoned"),
@@ -130,7 +130,7 @@ pub(super) fn own_rows(context: &Context) -> Vec<OwnLogDirRow> {
 }
 
 /// Renders the log directories of all brokers. Each of `rows` is a node id and one of its directories.
-pub(super) fn cluster_table(rows: &[(i32, &LogDirRow)]) -> Markup {
+pub(super) fn cluster_table(rows: &[(i32, &LogDirRow)]) -> Html {
     let columns = [&[Text("Node")], &COLUMNS[..]].concat();
     table(
         &columns,
@@ -140,7 +140,7 @@ pub(super) fn cluster_table(rows: &[(i32, &LogDirRow)]) -> Markup {
     )
 }
 
-pub(super) fn own_table(rows: &[OwnLogDirRow]) -> Markup {
+pub(super) fn own_table(rows: &[OwnLogDirRow]) -> Html {
     let own = ["Replicas", "Moving in", "Time until full"].map(Number);
     html! {
         (table(&[&COLUMNS[..], &own].concat(), rows, "", |own| html! {

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError};
@@ -91,7 +91,7 @@ impl Page for Mirrors {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let columns = [
             Text("Topic"),
             Number("Partition"),

@@ -25,7 +25,7 @@ pub(super) mod topics;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::Console;
@@ -47,11 +47,11 @@ pub(super) trait Page: Serialize {
     fn title(&self) -> String;
 
     /// The markup at the top of the page, above the notices about brokers that have not answered.
-    fn headline(&self) -> Markup {
+    fn headline(&self) -> Html {
         html! {}
     }
 
-    fn body(&self, query: &Query) -> Markup;
+    fn body(&self, query: &Query) -> Html;
 
     /// How old and how complete the page's data from other brokers is. `None` for a page that does not query them.
     fn coverage(&self) -> Option<&Coverage> {
@@ -196,7 +196,7 @@ impl Page for PageError {
             .to_owned()
     }
 
-    fn body(&self, _: &Query) -> Markup {
+    fn body(&self, _: &Query) -> Html {
         html! { p.empty { (parts::name(&self.error)) } }
     }
 

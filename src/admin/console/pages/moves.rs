@@ -1,6 +1,6 @@
 //! `/moves`: the reassignments in progress.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError, ids};
@@ -98,7 +98,7 @@ impl Page for Moves {
         self.survey.as_ref()
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let columns = [
             Text("Topic"),
             Number("Partition"),

@@ -1,6 +1,6 @@
 //! `/node` and `/node?shard=N`: the metrics of this node or of one of its shards.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::latencies::Latencies;
@@ -74,7 +74,7 @@ impl Page for NodePage {
         Some(10)
     }
 
-    fn body(&self, _: &Query) -> Markup {
+    fn body(&self, _: &Query) -> Html {
         let load = [
             "In",
             "Out",
@@ -109,7 +109,7 @@ impl Page for NodePage {
 }
 
 impl ShardRow {
-    fn queue_cells(&self) -> Markup {
+    fn queue_cells(&self) -> Html {
         let activity = &self.activity;
         html! {
             td { "Shard " (self.shard) }
@@ -120,7 +120,7 @@ impl ShardRow {
         }
     }
 
-    fn load_cells(&self) -> Markup {
+    fn load_cells(&self) -> Html {
         let (activity, latest) = (&self.activity, &self.activity.latest);
         let cpu_ratio = f64::from(latest.cpu_ratio);
         html! {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::Context;
@@ -157,7 +157,7 @@ impl NodeSummary {
         }
     }
 
-    pub(super) fn tiles(&self) -> Markup {
+    pub(super) fn tiles(&self) -> Html {
         let latest = &self.activity.latest;
         let (tone, time_left) = match self.seconds_until_full {
             _ if self.is_rejecting_produce => (Tone::Bad, "rejecting produce requests".to_owned()),
@@ -181,7 +181,7 @@ impl NodeSummary {
         }
     }
 
-    pub(super) fn details(&self) -> Markup {
+    pub(super) fn details(&self) -> Html {
         let activity = &self.activity;
         let alarming = |tone: Tone, label, number: u64| {
             toned_fact(tone.when(number > 0), label, count(number))
@@ -232,7 +232,7 @@ impl NodeSummary {
     }
 }
 
-pub(super) fn main_charts(history: &[Point]) -> Markup {
+pub(super) fn main_charts(history: &[Point]) -> Html {
     let traffic: [Line; 2] = [
         ("in", |point| Some(point.bytes_in_per_second)),
         ("out", |point| Some(point.bytes_out_per_second)),
@@ -248,7 +248,7 @@ pub(super) fn main_charts(history: &[Point]) -> Markup {
     }
 }
 
-pub(super) fn storage_charts(history: &[Point]) -> Markup {
+pub(super) fn storage_charts(history: &[Point]) -> Html {
     let buffers: [Line; 2] = [
         ("cache", |point| Some(point.cache_bytes)),
         ("journal", |point| Some(point.journal_used_bytes)),

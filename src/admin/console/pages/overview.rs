@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::brokers::{self, NodeRow, Quorum};
@@ -172,7 +172,7 @@ impl Page for Overview {
         Some(10)
     }
 
-    fn headline(&self) -> Markup {
+    fn headline(&self) -> Html {
         html! {
             (verdict(self.health.verdict, self.this_node.is_some()))
             @if self.has_hidden_problems {
@@ -184,7 +184,7 @@ impl Page for Overview {
         }
     }
 
-    fn body(&self, _: &Query) -> Markup {
+    fn body(&self, _: &Query) -> Html {
         let health = &self.health;
         let affected = |tone: Tone, label, kind| {
             let problem = health.problems.iter().find(|problem| problem.kind == kind);
@@ -219,7 +219,7 @@ impl Page for Overview {
     }
 }
 
-fn verdict(verdict: Verdict, is_of_cluster: bool) -> Markup {
+fn verdict(verdict: Verdict, is_of_cluster: bool) -> Html {
     let (tone, sign, meaning) = match verdict {
         Verdict::Healthy => (
             Tone::Good,
@@ -241,7 +241,7 @@ fn verdict(verdict: Verdict, is_of_cluster: bool) -> Markup {
     }
 }
 
-fn problem(problem: &Problem) -> Markup {
+fn problem(problem: &Problem) -> Html {
     let (tone, state) = match problem.kind {
         ProblemKind::Offline => (Tone::Bad, "offline"),
         ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader => (Tone::Bad, "under_min_isr"),
@@ -271,7 +271,7 @@ fn problem(problem: &Problem) -> Markup {
 }
 
 /// Renders a topic link and the ids of its affected partitions. `partitions` must not be empty, and all must belong to one topic.
-fn of_topic(partitions: &[AffectedPartition]) -> Markup {
+fn of_topic(partitions: &[AffectedPartition]) -> Html {
     let named = partitions.iter().take(PARTITIONS_NAMED_MAX);
     let named: Vec<_> = named.map(|affected| affected.partition).collect();
     html! {

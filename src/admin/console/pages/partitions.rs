@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError, ids};
@@ -82,7 +82,7 @@ impl State {
         }
     }
 
-    pub(super) fn badge(self) -> Markup {
+    pub(super) fn badge(self) -> Html {
         match self {
             Self::Offline => badge(Tone::Bad, "offline"),
             Self::UnderMinIsr => badge(Tone::Bad, "below min ISR"),
@@ -128,7 +128,7 @@ impl Volume {
         rows.sort_by_cached_key(|row| Reverse(key(volume(row))));
     }
 
-    pub(super) fn cells(&self) -> Markup {
+    pub(super) fn cells(&self) -> Html {
         html! {
             td.n {
                 (known(self.size_bytes, size))
@@ -191,7 +191,7 @@ pub(super) fn rows<'a>(
     })
 }
 
-pub(super) fn state_tabs(query: &Query) -> Markup {
+pub(super) fn state_tabs(query: &Query) -> Html {
     let choices = [
         ("All", ""),
         ("Offline", "offline"),
@@ -208,7 +208,7 @@ pub(super) enum Scope {
     AllTopics,
 }
 
-pub(super) fn paged_table(query: &Query, partitions: &Paged<PartitionRow>, scope: Scope) -> Markup {
+pub(super) fn paged_table(query: &Query, partitions: &Paged<PartitionRow>, scope: Scope) -> Html {
     let columns = [
         Text("Topic"),
         Number("Partition"),
@@ -254,7 +254,7 @@ impl Page for Partitions {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         html! {
             @if let Ok(broker) = query.get("broker").parse::<i32>() {
                 p.notice { "Only partitions with a replica on broker " (broker) ". " a href=(query.link_with("broker", "")) { "Show all" } }

@@ -1,7 +1,7 @@
 //! `/topics/NAME/records`: one page of a topic's records.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Page, PageError};
@@ -135,7 +135,7 @@ impl RecordRow {
         }
     }
 
-    fn card(&self, path: &str) -> Markup {
+    fn card(&self, path: &str) -> Html {
         let (partition, offset) = (self.partition, self.offset);
         html! {
             article.record {
@@ -172,7 +172,7 @@ impl RecordRow {
 }
 
 /// Renders a record's key or value. The text gets an HTML block of its own, so that it cannot reorder or cover the text around it.
-fn payload(field: Option<&Displayed>) -> Markup {
+fn payload(field: Option<&Displayed>) -> Html {
     let Some(field) = field else {
         return html! { small { "null" } };
     };
@@ -195,7 +195,7 @@ fn payload(field: Option<&Displayed>) -> Markup {
 }
 
 impl RecordsPage {
-    fn form(&self, query: &Query) -> Markup {
+    fn form(&self, query: &Query) -> Html {
         let kept = ["partition", "limit"].map(|name| (name, query.get(name)));
         let oldest = kept.into_iter().chain([("offset", "0")]);
         html! {
@@ -215,7 +215,7 @@ impl RecordsPage {
         }
     }
 
-    fn notices(&self, path: &str) -> Markup {
+    fn notices(&self, path: &str) -> Html {
         html! {
             @if self.partition_count > PARTITIONS_MAX && self.partitions.len() > 1 {
                 @let last = self.partitions.last().map_or(0, |read| read.partition);
@@ -245,7 +245,7 @@ impl RecordsPage {
         }
     }
 
-    fn pager(&self, path: &str) -> Markup {
+    fn pager(&self, path: &str) -> Html {
         let (order, next) = match self.order {
             Direction::Forward => ("oldest first", "Newer"),
             Direction::Backward => ("newest first", "Older"),
@@ -273,7 +273,7 @@ impl Page for RecordsPage {
         format!("Records of {}", self.topic)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let path = query.path();
         html! {
             (self.form(query))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError};
@@ -132,7 +132,7 @@ impl Page for Subjects {
         "Schemas".to_owned()
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let columns = [
             Text("Subject"),
             Text("Compatibility"),
@@ -163,7 +163,7 @@ impl Page for Subject {
         format!("Subject {}", self.subject)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let versions: Vec<_> = self.versions.rows.iter().flatten().collect();
         html! {
             dl.facts {

@@ -1,6 +1,6 @@
 //! `/topics/NAME`: the partitions and configs of one topic.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::partitions::{self, PartitionRow, Scope};
@@ -100,7 +100,7 @@ impl Page for TopicPage {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let (topic, volume) = (&self.summary, &self.summary.volume);
         html! {
             div.tools {

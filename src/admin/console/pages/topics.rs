@@ -1,6 +1,6 @@
 //! `/topics`: all topics with their state, size and produce rate.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::partitions::{State, Volume};
@@ -85,7 +85,7 @@ impl Page for Topics {
         Some(&self.survey)
     }
 
-    fn body(&self, query: &Query) -> Markup {
+    fn body(&self, query: &Query) -> Html {
         let columns = [
             Text("Topic"),
             Text("State"),

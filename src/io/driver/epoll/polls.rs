@@ -24,7 +24,7 @@ struct Waiter {
 
 pub(super) struct Polls {
     epoll: OwnedFd,
-    waiters: FxHashMap<RawFd, SmallVec<[Waiter; 2]>>,
+    waiters: FxHashMap<RawFd, SmallVec<Waiter, 2>>,
     events: Box<[libc::epoll_event; EVENTS_PER_CALL_MAX]>,
     /// Whether `epoll_pwait2` works (Linux 5.11, if seccomp allows it). The timeout of `epoll_wait` has only whole milliseconds.
     has_precise_wait: bool,

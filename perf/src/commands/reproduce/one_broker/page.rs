@@ -1,6 +1,6 @@
 //! The page of a one-broker report.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use super::super::units::{amount, percent, rate};
@@ -61,7 +61,7 @@ fn group((name, phase): (&str, &Phase)) -> Group {
     }
 }
 
-fn table(phases: &[(&str, &Phase)]) -> Markup {
+fn table(phases: &[(&str, &Phase)]) -> Html {
     let row = |name: &str, cell: fn(&Phase) -> Option<String>| {
         html! {
             tr {
@@ -83,7 +83,7 @@ fn table(phases: &[(&str, &Phase)]) -> Markup {
     }
 }
 
-fn timelines(topic: &str, run: &StoredReport) -> Markup {
+fn timelines(topic: &str, run: &StoredReport) -> Html {
     let seconds = run.at("/steps/0/timeline").as_array();
     // The timeline continues after the load, until the last acks arrive.
     let number = |pointer| run.at(pointer).as_f64().unwrap_or(0.0);

@@ -1,6 +1,6 @@
 //! The top of a run's HTML report: the result in one sentence, the bottleneck, and one chart.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::sections;
 use crate::output::page::bars::{Bar, Group, Scale, bars};
@@ -17,7 +17,7 @@ struct LoadPoint {
     end_to_end: Option<LatencySummary>,
 }
 
-pub fn opening(report: &Report) -> Markup {
+pub fn opening(report: &Report) -> Html {
     let limit = report.limit.as_ref();
     let limit = limit.filter(|limit| limit.kind != LimitKind::Offer);
     html! {
@@ -40,7 +40,7 @@ pub fn opening(report: &Report) -> Markup {
 }
 
 /// Renders the resource utilization that identified the bottleneck. It includes the utilization chart unless that is already at the top.
-pub fn utilization(report: &Report) -> Markup {
+pub fn utilization(report: &Report) -> Html {
     html! {
         @if let Some(limit) = &report.limit {
             h2 { "What limited the rate" }
@@ -89,7 +89,7 @@ fn sentence(report: &Report) -> String {
     )
 }
 
-fn usage_chart(limit: &Limit) -> Markup {
+fn usage_chart(limit: &Limit) -> Html {
     let groups = limit.usage.iter().map(|used| Group {
         label: used.resource.name().to_owned(),
         bars: vec![Bar::share(Known::Utilization, used.share)],
@@ -103,7 +103,7 @@ fn usage_chart(limit: &Limit) -> Markup {
 }
 
 /// Draws latency against throughput. None with fewer than two fixed rates. Closed-loop steps are left out, because they hide queueing delay.
-fn latency_chart(report: &Report) -> Option<Markup> {
+fn latency_chart(report: &Report) -> Option<Html> {
     let points = load_points(report);
     let line = |series: Known, ms: fn(&LoadPoint) -> Option<f64>| {
         let points = points.iter();

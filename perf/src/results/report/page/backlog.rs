@@ -1,11 +1,11 @@
 //! The HTML report's section on consumer backlogs, with the results of each stage: building, draining and drained.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::results::report::backlog::{QUANTILES, sentence};
 use crate::results::report::{Loop, Report, number};
 
-pub fn backlogs(report: &Report) -> Markup {
+pub fn backlogs(report: &Report) -> Html {
     let steps = report.steps.iter();
     let with_backlog: Vec<_> = steps
         .filter_map(|step| Some((step, step.backlog.as_ref()?)))

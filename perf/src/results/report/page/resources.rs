@@ -1,6 +1,6 @@
 //! The CPU, memory, disk and network use of brokers, client and machine.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::probe::cpu::CpuUse;
 use crate::results::report::{CpuReport, NetworkReport, Report, number};
@@ -35,7 +35,7 @@ fn phases(report: &Report) -> Vec<Phase<'_>> {
     steps.chain(reads).collect()
 }
 
-pub fn resources(report: &Report) -> Markup {
+pub fn resources(report: &Report) -> Html {
     let phases = phases(report);
     html! {
         h2 { "CPU, memory, disk and network" }
@@ -92,7 +92,7 @@ pub fn resources(report: &Report) -> Markup {
     }
 }
 
-fn row(phase: &Phase<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse>) -> Markup {
+fn row(phase: &Phase<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse>) -> Html {
     let Some(used) = used else {
         return html! {};
     };
@@ -113,7 +113,7 @@ fn row(phase: &Phase<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse>) -
 }
 
 /// The CPU use of each process's busiest threads.
-fn threads(phases: &[Phase<'_>]) -> Markup {
+fn threads(phases: &[Phase<'_>]) -> Html {
     let share = |used_s: f64, seconds: f64| format!("{:.0}", used_s / seconds * 100.0);
     html! {
         div class="wide" { table {

@@ -1,11 +1,11 @@
 //! The table of a search's trials.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::{SearchReport, number};
 
-pub fn tries(search: &SearchReport) -> Markup {
+pub fn tries(search: &SearchReport) -> Html {
     let quantiles: [fn(&LatencySummary) -> f64; 3] = [
         |latency| latency.p50_ms,
         |latency| latency.p99_ms,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::kafka::client::cluster::Settings;
 use crate::load::timeline::Second;
@@ -25,7 +25,7 @@ const CURVE_NINES_MAX: f64 = 6.0;
 const WHOLE_SECOND_MIN: f64 = 0.95;
 
 /// Renders warnings that put the result in doubt, such as an interrupted run or a load generator that lagged.
-pub fn warnings(report: &Report) -> Markup {
+pub fn warnings(report: &Report) -> Html {
     let late: Vec<&StepReport> = report
         .steps
         .iter()
@@ -64,7 +64,7 @@ pub fn warnings(report: &Report) -> Markup {
 }
 
 /// Renders the outcome of the data-loss audit, one sentence for each load step, and a description of what was measured.
-pub fn summary(report: &Report) -> Markup {
+pub fn summary(report: &Report) -> Html {
     let audit = &report.audit;
     html! {
         @match audit.outcome {
@@ -121,7 +121,7 @@ pub fn summary(report: &Report) -> Markup {
 }
 
 /// The table of the headline results, each compared with what the machine achieves without a broker.
-pub fn headline_table(report: &Report) -> Markup {
+pub fn headline_table(report: &Report) -> Html {
     html! {
         h2 { "Ratios to the baselines" }
         div class="wide" { table class="figures" {
@@ -145,7 +145,7 @@ pub fn headline_table(report: &Report) -> Markup {
     }
 }
 
-pub fn throughput(report: &Report) -> Markup {
+pub fn throughput(report: &Report) -> Html {
     let throughput = report.steps.iter().map(|step| {
         let consumed =
             |second: &Second| (second.consumed_mb_per_s > 0.0).then_some(second.consumed_mb_per_s);
@@ -194,7 +194,7 @@ pub fn throughput(report: &Report) -> Markup {
 }
 
 /// The chart of a run that only reads.
-pub fn replay(report: &Report) -> Option<Markup> {
+pub fn replay(report: &Report) -> Option<Html> {
     let replay = report.reads.iter().find_map(|read| read.replay.as_ref())?;
     let seconds = whole_seconds(&replay.timeline, |second| second.seconds).iter();
     let read = Line::new(
@@ -234,7 +234,7 @@ fn second_by_second(
     unit: &str,
     step: &StepReport,
     lines: impl IntoIterator<Item = Line>,
-) -> Markup {
+) -> Html {
     let axes = Axes {
         x: "seconds since the start, including warm-up",
         y: unit,
@@ -255,7 +255,7 @@ fn shaded(step: &StepReport) -> Vec<Range<f64>> {
 }
 
 /// The table of outages: periods with errors or without acks.
-fn outages(report: &Report) -> Markup {
+fn outages(report: &Report) -> Html {
     html! {
         div class="wide" { table {
             tr { th { "rate" } th class="number" { "start, s" } th class="number" { "duration, s" } th { "outage" } }
@@ -274,7 +274,7 @@ fn outages(report: &Report) -> Markup {
 }
 
 /// Renders the latency percentiles of the fixed-rate (open-loop) steps. Closed-loop steps are left out, because they hide queueing delay.
-pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
+pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Html {
     let open: Vec<(usize, &StepReport)> = report
         .steps
         .iter()
@@ -340,7 +340,7 @@ fn curve(raw: &RawHistogram) -> Vec<(f64, f64)> {
         .collect()
 }
 
-pub fn baselines(report: &Report) -> Markup {
+pub fn baselines(report: &Report) -> Html {
     html! {
         @if report.baseline_before.is_some() { h2 { "Baselines of this machine" } }
         @for (when, baseline) in [("Before", &report.baseline_before), ("After", &report.baseline_after)] {
@@ -353,7 +353,7 @@ pub fn baselines(report: &Report) -> Markup {
 }
 
 /// The settings needed to repeat the run, and the text report.
-pub fn settings(report: &Report) -> Markup {
+pub fn settings(report: &Report) -> Html {
     let provenance = &report.provenance;
     let machine = &provenance.machine;
     let tool = &provenance.tool;
@@ -383,7 +383,7 @@ pub fn settings(report: &Report) -> Markup {
     }
 }
 
-pub fn commands(report: &Report) -> Markup {
+pub fn commands(report: &Report) -> Html {
     let brokers = report.provenance.broker.process.iter();
     let lines = [&report.provenance.argv]
         .into_iter()
@@ -391,7 +391,7 @@ pub fn commands(report: &Report) -> Markup {
     command_lines(lines.map(|argv| argv.join(" ")))
 }
 
-fn details(title: &str, settings: &Settings) -> Markup {
+fn details(title: &str, settings: &Settings) -> Html {
     html! {
         details {
             summary { (title) }
@@ -402,6 +402,6 @@ fn details(title: &str, settings: &Settings) -> Markup {
     }
 }
 
-fn row(name: &str, value: &str) -> Markup {
+fn row(name: &str, value: &str) -> Html {
     html! { tr { td class="soft" { (name) } td class="long" { (value) } } }
 }

@@ -1,12 +1,12 @@
 //! The table of the workers that generated the load.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::output::plural::counted;
 use crate::results::report::{Report, number};
 
 /// Renders the table of workers. Returns empty markup for a run without workers.
-pub fn workers(report: &Report) -> Markup {
+pub fn workers(report: &Report) -> Html {
     let workers = &report.provenance.workers;
     if workers.is_empty() {
         return html! {};

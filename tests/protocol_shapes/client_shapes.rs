@@ -3,7 +3,6 @@
 //! `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
 use corelog_client::response_shapes::SUPPORTED_APIS;
-use kafka_protocol::messages::ApiKey;
 
 use crate::message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 

@@ -176,6 +176,7 @@ async fn join(
                 ControllerCommand::Register {
                     broker,
                     authorizer: config.authorizer_declaration(),
+                    asks_for_login: config.asks_for_login(),
                     reply: Box::new(|it| sender.send(it)),
                 },
                 now,

@@ -80,6 +80,7 @@ pub enum ControllerCommand {
         broker: Box<Registration>,
         /// See [`corelog_metadata::AclPolicy`].
         authorizer: Option<corelog_base::config::Overrides>,
+        asks_for_login: bool,
         reply: Reply<Result<BrokerEpoch, NotStored>>,
     },
     ChangeMember {

@@ -190,6 +190,10 @@ impl MetadataImage {
         self.broker_settings.get(&node).cloned().unwrap_or_default()
     }
 
+    pub(super) fn all_broker_settings(&self) -> impl Iterator<Item = (Option<NodeId>, &Overrides)> {
+        (self.broker_settings.iter()).map(|(node, configs)| (*node, configs))
+    }
+
     /// The node's static config with the dynamic config applied on top.
     pub fn config_of(&self, node: &BrokerConfig) -> Result<BrokerConfig, ConfigError> {
         node.with_online(
@@ -251,7 +255,7 @@ impl MetadataImage {
             ReplicaCounts::follow(&mut next.replica_counts, change);
         }
         next.shard_tables = ShardTables::after(self, records, &changes, &next);
-        let policy = AclPolicy::derive(&next.broker_settings, &next.nodes);
+        let policy = AclPolicy::derive(&next);
         if policy != next.security.acls.policy {
             Arc::make_mut(&mut next.security.acls).policy = policy;
         }

@@ -13,6 +13,7 @@ pub mod authorizer;
 pub mod balance;
 mod client_quotas;
 mod cluster_id;
+mod declarations;
 mod deleted_topics;
 mod delta;
 mod fault;

@@ -55,6 +55,7 @@ pub(super) fn plan(
             let removed = NodeRecord::NodeRemoved(node).into();
             Ok(uncordoned(basis, node)
                 .into_iter()
+                .chain(basis.image.retire_declarations(node))
                 .chain([removed])
                 .collect())
         }

@@ -161,12 +161,14 @@ impl Planner {
                 })
                 .collect(),
             ControllerCommand::Register {
-                broker, authorizer, ..
+                broker,
+                authorizer,
+                asks_for_login,
+                ..
             } => {
                 let mut records =
                     vec![NodeRecord::BrokerRegistered(registered(image, broker)).into()];
-                let declare = |configs| image.declare_authorizer(broker.node, configs);
-                records.extend(authorizer.as_ref().and_then(declare));
+                records.extend(image.declare(broker.node, authorizer.as_ref(), *asks_for_login));
                 records
             }
             ControllerCommand::RaiseLevel { level, .. } => {

@@ -15,7 +15,7 @@ use corelog_base::config::{AuthorizerConfig, BrokerConfig};
 use corelog_base::model::Principal;
 use corelog_controller::ClusterWatch;
 use corelog_http::connection_limit::Peer;
-use corelog_http::host_check::HostCheck;
+use corelog_http::host_check::{FOREIGN_HOST, HostCheck};
 use corelog_http::login::{CHALLENGE, LoginError, Logins};
 
 /// The warning for a listener that other machines can reach, if it lacks TLS or a login.
@@ -51,9 +51,7 @@ struct Undecided {
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum Refusal {
-    #[error(
-        "This listener has no login, so the Host header must name this node. To accept another name, set admin.allowed.hosts=NAME."
-    )]
+    #[error("{}", FOREIGN_HOST)]
     ForeignHost,
     #[error("This page needs HTTPS. Use https:// in its address.")]
     NoTls,
@@ -98,11 +96,7 @@ impl Access {
         cluster: ClusterWatch,
         readiness: Arc<Readiness>,
     ) -> Self {
-        let mut hosts =
-            HostCheck::new(config, &config.admin_listener).with_names(config.admin_allowed_hosts());
-        if !is_on_loopback {
-            hosts = hosts.on_network(config);
-        }
+        let hosts = HostCheck::new(config, &config.admin_listener, is_on_loopback);
         Self {
             host_check: (!logins.are_needed()).then_some(hosts),
             undecided: config.is_admin_security_undecided().then(|| Undecided {
@@ -174,12 +168,14 @@ impl Access {
         if peer.has_skipped_tls() {
             return Err(Refusal::NoTls);
         }
-        let has_users = || {
-            self.cluster
-                .view()
-                .is_some_and(|view| view.image.has_had_scram_credential())
+        // Brokers up to release 0.5.0 declare no login, so stored users count too.
+        let has_logins = || {
+            let view = self.cluster.view();
+            view.is_some_and(|view| {
+                view.image.asks_for_login() || view.image.has_had_scram_credential()
+            })
         };
-        if (self.undecided.as_ref()).is_some_and(|node| node.has_security_configs || has_users()) {
+        if (self.undecided.as_ref()).is_some_and(|node| node.has_security_configs || has_logins()) {
             return Err(Refusal::Undecided);
         }
         Ok(self

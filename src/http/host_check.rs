@@ -13,6 +13,10 @@ use corelog_base::config::{BrokerConfig, HostPort};
 /// No public DNS serves the names with these endings, so no web page has such a name.
 const PRIVATE_SUFFIXES: [&str; 5] = [".home.arpa", ".internal", ".local", ".localhost", ".svc"];
 
+/// The refusal of a request that the check does not admit.
+pub const FOREIGN_HOST: &str = "This listener has no login, so the Host header must name this node. \
+    To accept another name, set admin.allowed.hosts=NAME.";
+
 pub struct HostCheck {
     /// The host names that are configured for this node. `*` stands for all names.
     own_names: Vec<String>,
@@ -21,21 +25,26 @@ pub struct HostCheck {
 }
 
 impl HostCheck {
-    /// The check of a listener on loopback.
-    pub fn new(config: &BrokerConfig, listener: &HostPort) -> Self {
+    pub fn new(config: &BrokerConfig, listener: &HostPort, is_on_loopback: bool) -> Self {
         let advertised = config.listeners.iter().map(|listener| &listener.advertised);
         let own = advertised
             .chain([listener])
             .filter(|address| !address.is_wildcard());
-        Self {
-            own_names: own.map(|address| address.host.clone()).collect(),
+        let names = own.map(|address| address.host.clone());
+        let check = Self {
+            own_names: names.chain(config.admin_allowed_hosts()).collect(),
             admits_private_names: false,
+        };
+        if is_on_loopback {
+            check
+        } else {
+            check.on_network(config)
         }
     }
 
     /// Widens the check for a listener that other machines reach. Prometheus and the kubelet send a
     /// pod's address, and other clients the name of a service or of the machine.
-    pub fn on_network(mut self, config: &BrokerConfig) -> Self {
+    fn on_network(mut self, config: &BrokerConfig) -> Self {
         let peer = config.cluster.advertised_peer_listener.host.clone();
         self.own_names.extend([peer, corelog_io::net::host_name()]);
         let short: Vec<_> = self
@@ -45,11 +54,6 @@ impl HostCheck {
             .collect();
         self.own_names.extend(short);
         self.admits_private_names = true;
-        self
-    }
-
-    pub fn with_names(mut self, names: Vec<String>) -> Self {
-        self.own_names.extend(names);
         self
     }
 
@@ -99,7 +103,7 @@ mod tests {
     fn only_loopback_names_and_the_names_of_this_node_pass() {
         let mut config = BrokerConfig::default();
         config.listeners[0].advertised.host = "one.example".into();
-        let check = HostCheck::new(&config, &config.admin_listener);
+        let check = HostCheck::new(&config, &config.admin_listener, true);
         for host in [
             "localhost",
             "LocalHost.:1",
@@ -128,7 +132,7 @@ mod tests {
     fn on_a_network_addresses_and_private_names_pass_but_no_public_name() {
         let mut config = BrokerConfig::default();
         config.listeners[0].advertised.host = "b-0.brokers.shop.svc.k8s.example".into();
-        let check = HostCheck::new(&config, &config.admin_listener).on_network(&config);
+        let check = HostCheck::new(&config, &config.admin_listener, false);
         for host in [
             "192.0.2.1:9644",
             "[2001:db8::1]",

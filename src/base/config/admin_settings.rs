@@ -21,8 +21,8 @@ const OWN_NAME: &str = "ADMIN";
 
 pub(super) const ADMIN_SETTINGS: &[Setting] = &[
     Setting::list(ALLOWED_HOSTS, "").doc(
-        "Further host names that an admin listener without a login accepts in the Host header, such as a proxy's. * accepts all. \
-         Kafka has no such config.",
+        "Further host names that an admin listener or a schema registry without a login accepts in the Host header, such as a \
+         proxy's. * accepts all. Kafka has no such config.",
     ),
     Setting::string("admin.client.config", "").unset().doc(
         "A Kafka client properties file with which the console, the lag metrics and the schema registry use the inter-broker listeners. If unset, they use \
@@ -71,7 +71,10 @@ impl BrokerConfig {
             listener_override(name)
                 .is_some_and(|(listener, _)| listener.eq_ignore_ascii_case(OWN_NAME))
         });
-        if choice.protocol.is_some() || has_overrides {
+        // A client listener with that name owns these overrides, and it may lack a login.
+        let is_name_taken =
+            (self.listeners.iter()).any(|own| own.name.eq_ignore_ascii_case(OWN_NAME));
+        if choice.protocol.is_some() || (has_overrides && !is_name_taken) {
             choice
                 .listener_name
                 .get_or_insert_with(|| OWN_NAME.to_owned());

@@ -41,6 +41,9 @@ pub const REGISTRY_TOPIC: &str = "_schemas";
 pub struct RegistryConfig {
     pub listener: HostPort,
     pub security: AdminSecurityConfig,
+    /// The node is only a controller, and so has nothing to inherit, while the operator has not
+    /// chosen a protocol either. Such a registry closes once a broker asks for a login.
+    pub is_security_undecided: bool,
     /// The schema registry's memory limit. `None`: it is derived from the process's memory limit.
     pub memory_bytes: Option<u64>,
 }
@@ -67,16 +70,15 @@ impl BrokerConfig {
             return Ok(None);
         }
         let choice = self.http_choice(PROTOCOL, LISTENER_NAME);
-        if choice.protocol.is_none()
-            && self.listeners.is_empty()
-            && self.admin_client_config_file().is_some()
-        {
+        let is_security_undecided = choice.protocol.is_none() && self.listeners.is_empty();
+        if is_security_undecided && self.admin_client_config_file().is_some() {
             let reason = "must be set, because this node has no client listener to take it from";
             return Err(ConfigError::invalid(PROTOCOL, "", reason.into()));
         }
         Ok(Some(RegistryConfig {
             listener: values.parsed(LISTENER, HostPort::parse)?,
             security: self.http_security(choice)?,
+            is_security_undecided,
             memory_bytes: Some(values.number::<u64>(MEMORY_BYTES)?).filter(|bytes| *bytes > 0),
         }))
     }

@@ -20,7 +20,7 @@ use crate::registry::Registry;
 use corelog_base::config::AuthorizerConfig;
 use corelog_controller::ClusterWatch;
 use corelog_http::connection_limit::{Peer, Stage};
-use corelog_http::host_check::HostCheck;
+use corelog_http::host_check::{FOREIGN_HOST, HostCheck};
 use corelog_http::login::{CHALLENGE, LoginError, Logins};
 use corelog_http::viewer::Viewer;
 
@@ -50,8 +50,9 @@ pub(super) fn new_budget() -> Arc<Semaphore> {
 pub(super) struct Service {
     pub registry: Arc<Registry>,
     pub logins: Logins,
-    /// The protection against DNS rebinding. `None` unless the listener is on loopback and requires no login.
+    /// The protection against DNS rebinding. `None` if the listener requires a login.
     pub host_check: Option<HostCheck>,
+    pub is_security_undecided: bool,
     pub cluster: ClusterWatch,
     pub authorizer: Arc<AuthorizerConfig>,
     pub budget: Arc<Semaphore>,
@@ -102,9 +103,7 @@ pub(super) async fn respond(
     let (parts, body) = request.into_parts();
     let mut body = body.into_data_stream();
     let outcome = if is_foreign {
-        Err(Code::Denied.with(
-            "This listener is on loopback and has no login, so the Host header must name localhost, a loopback address or this node.",
-        ))
+        Err(Code::Denied.with(FOREIGN_HOST))
     } else {
         service.serve(&peer, &parts, &mut body).await
     };
@@ -194,6 +193,14 @@ impl Service {
 
     async fn identify(&self, peer: &Peer, parts: &Parts) -> Result<Viewer, ApiError> {
         let image = self.cluster.view().map(|view| view.image.clone());
+        if self.is_security_undecided && image.as_ref().is_some_and(|image| image.asks_for_login())
+        {
+            return Err(Code::Denied.with(
+                "This controller of a secured cluster has no client listener whose logins it could \
+                 use. Set schema.registry.security.protocol=SASL_SSL, or \
+                 schema.registry.security.protocol=PLAINTEXT to open it.",
+            ));
+        }
         let header = parts.headers.get(header::AUTHORIZATION).cloned();
         let principal = self
             .logins

@@ -111,8 +111,9 @@ impl RegistryServer {
         );
         let service = Arc::new(Service {
             registry: registry.clone(),
-            host_check: (is_on_loopback && !logins.are_needed())
-                .then(|| HostCheck::new(config, &own.listener)),
+            host_check: (!logins.are_needed())
+                .then(|| HostCheck::new(config, &own.listener, is_on_loopback)),
+            is_security_undecided: own.is_security_undecided,
             logins,
             cluster: cluster.clone(),
             authorizer: Arc::new(config.authorizer.clone()),

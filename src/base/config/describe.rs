@@ -13,6 +13,7 @@ use super::overrides::Overrides;
 use super::setting::{Scope, Setting, ValueType};
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
+use crate::model::without_secret;
 
 /// Kafka describes these configs only while they are set. Cruise Control deletes a throttle, and then waits until it is no longer described.
 const DESCRIBED_ONLY_IF_SET: [&str; 3] = [
@@ -49,6 +50,11 @@ impl DescribedSetting {
             self.value = None;
             for candidate in &mut self.candidates {
                 candidate.value.clear();
+            }
+        } else if self.setting.name.ends_with(".url") {
+            let candidates = (self.candidates.iter_mut()).map(|candidate| &mut candidate.value);
+            for url in candidates.chain(&mut self.value) {
+                *url = without_secret(url);
             }
         }
         self

@@ -30,7 +30,7 @@ use super::setting::{Setting, ValueType};
 use super::suggestion::is_misspelling;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 use super::values::Values;
-use crate::model::SecurityProtocol;
+use crate::model::{SecurityProtocol, without_secret};
 
 /// A larger properties file is refused.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -151,7 +151,7 @@ fn read(sources: &Sources<'_>) -> Vec<Result<Entry, Problem>> {
             Some((name, value)) => entry(Place::CommandLine, name, value),
             None => problem(
                 Place::CommandLine,
-                ConfigError::NotAnAssignment(assignment.clone()),
+                ConfigError::NotAnAssignment(without_secret(assignment)),
             ),
         });
     }

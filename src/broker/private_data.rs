@@ -32,6 +32,12 @@ pub(super) fn close_store(config: &BrokerConfig, address: &StoreAddress) {
         && !config.is_store_read_only()
     {
         close(directory, |_| false);
+        // The store's root stays open if it is shared or another user's, as a mounted volume is.
+        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        let paths = entries.map(|entry| entry.path());
+        for cluster in paths.filter(|path| path.join("identity").is_dir()) {
+            close(&cluster, |_| false);
+        }
     }
 }
 

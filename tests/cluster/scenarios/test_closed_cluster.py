@@ -16,9 +16,10 @@ from harness.command_line import CommandLine, kinds
 from harness.group_wire import array, int32, int64, string
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.ports import reserve
+from harness.registry import ON, Registry
 from harness.schema_wire import SchemaWire, error_codes
 from testkit.acl_requests import AUTHORIZER, TOPIC_DENIED
-from testkit.sasl_wire import PLAIN, SECRET, SHA_256, SHA_512, SaslBroker, SaslWire, plain
+from testkit.sasl_wire import PLAIN, PLAIN_USERS, SECRET, SHA_256, SHA_512, SaslBroker, SaslWire, plain
 
 SMALL = ["log.journal.bytes=4194304"]
 PEER_REMEDY, OPEN_PEERS = "set peer.security.protocol=SSL", "peer.security.protocol=PLAINTEXT"
@@ -128,6 +129,72 @@ def test_acls_apply_on_every_broker_from_the_first_authorizer_until_all_are_turn
     until("ACLs are off", lambda: denials(cluster) == [False, False])
 
 
+def test_replacing_the_brokers_keeps_the_policy_of_the_last_one_that_had_authorizer_configs(start_cluster):
+    cluster = start_cluster(3, SMALL, controllers=1)
+    corelog = CommandLine(cluster)
+
+    def remove(node):
+        cluster.script("stop", node)
+        del cluster.clients[node]
+        until("the broker is removed", lambda: corelog.run(f"cluster unregister {node} --yes", code=None).returncode == 0)
+
+    restart_with(cluster, 1, AUTHORIZER, "super.users=User:ANONYMOUS")
+    remove(1)
+    # Only a super user may do this, and only while ACLs apply.
+    corelog.run("acl add --principal User:bob --topic orders --operation Read")
+    assert "User:bob" in corelog.run("acl list").stdout
+    restart_with(cluster, 2, "authorizer.class.name=")
+    remove(2)
+    corelog.fails("acl list", 1, "SECURITY_DISABLED")
+
+
+def test_a_controller_closes_its_console_and_its_registry_once_a_broker_asks_for_any_login(start_cluster):
+    cluster = start_cluster(1, [*SMALL, ON], controllers=1)
+
+    def statuses():
+        return http_status(cluster, 2, "/api/topics"), Registry(cluster, 2).send("GET", "/subjects")[0]
+
+    until("a plain cluster's controller serves", lambda: statuses() == (200, 200))
+    listeners = f"listeners=PLAINTEXT://{cluster.clients[1]},SASL_PLAINTEXT://127.0.0.1:{reserve(1)[0]}"
+    restart_with(cluster, 1, listeners, f"sasl.enabled.mechanisms={PLAIN}", f"sasl.jaas.config={PLAIN_USERS}", OPEN_PEERS)
+    until("the controller refuses", lambda: statuses() == (403, 403))
+    assert "schema.registry.security.protocol" in Registry(cluster, 2).send("GET", "/subjects")[1]["message"]
+    restart_with(cluster, 2, "admin.security.protocol=PLAINTEXT", "schema.registry.security.protocol=PLAINTEXT")
+    until("both are opened by name", lambda: statuses() == (200, 200))
+
+
+def test_a_client_listener_named_admin_does_not_open_the_admin_listener(start_cluster):
+    cluster = start_cluster(1, SMALL)
+    listeners = f"listeners=ADMIN://{cluster.clients[1]},CLIENT://127.0.0.1:{reserve(1)[0]}"
+    protocols = "listener.security.protocol.map=ADMIN:PLAINTEXT,CLIENT:SASL_PLAINTEXT"
+    login = [f"sasl.enabled.mechanisms={PLAIN}", f"sasl.jaas.config={PLAIN_USERS}"]
+    restart_with(cluster, 1, listeners, protocols, *login, "listener.name.admin.sasl.server.login.timeout.ms=5000")
+    assert http_status(cluster, 1, "/api/topics") == 401
+
+
+def test_a_registry_without_a_login_refuses_a_foreign_host_on_every_address(start_cluster):
+    registry = Registry(start_cluster(1, [*SMALL, "schema.registry.listener=0.0.0.0:0", "admin.allowed.hosts=schemas.example.com"]))
+    for host in ("10.1.2.3:8081", "corelog:8081", "corelog.shop.svc.cluster.local", "schemas.example.com"):
+        assert registry.send("GET", "/subjects", headers={"Host": host})[0] == 200, host
+    status, answer = registry.send("GET", "/subjects", headers={"Host": "other.example.com"})
+    assert status == 403 and "admin.allowed.hosts" in answer["message"]
+
+
+@pytest.mark.parametrize("url", ["http://issuer:{secret}@{address}/keys", "http://{address}/keys?token={secret}"])
+def test_the_secret_in_a_jwks_url_is_neither_described_nor_logged(binary, folder, url):
+    name, address = "sasl.oauthbearer.jwks.endpoint.url", f"127.0.0.1:{reserve(1)[0]}"
+    url = url.format(secret=SECRET, address=address)
+    configs = [f"{name}={url}", f"listener.name.sasl_plaintext.oauthbearer.{name}={url}", "sasl.enabled.mechanisms=OAUTHBEARER"]
+    configs += ["sasl.oauthbearer.expected.issuer=issuer", "sasl.oauthbearer.expected.audience=corelog"]
+    with running(SaslBroker(binary, folder, [*SMALL, *configs])) as broker, SchemaWire(broker.bootstrap) as wire:
+        request = {"Resources": [{"ResourceType": 4, "ResourceName": "1", "ConfigurationKeys": None}], "IncludeSynonyms": True}
+        described = str(wire.ask("DescribeConfigs", request))
+        assert f"{address}/keys" in described and SECRET not in described
+        until("the failed load is logged", lambda: "cannot load the key set" in broker.log_path.read_text())
+    assert SECRET not in broker.log_path.read_text()
+    assert SECRET not in run(binary, "preflight", "--data", folder / "data", f"--set={name} {url}", code=2)
+
+
 @pytest.mark.long
 def test_an_upgraded_broker_without_an_authorizer_does_not_serve_a_cluster_that_stores_acls(binary, folder):
     configs, upgrade = [AUTHORIZER, "super.users=User:ANONYMOUS"], ["--binary", binary]
@@ -206,16 +273,22 @@ def test_new_and_existing_data_is_closed_to_other_users(binary, folder):
     umask = os.umask(0o022)
     try:
         broker.start()
-        run(binary, "topic", "create", "orders", "-b", broker.bootstrap)
+        run(binary, "topic", "create", "orders", "--set=remote.storage.enable=true", "-b", broker.bootstrap)
         subprocess.run([binary, "produce", "orders", "-b", broker.bootstrap], input=b"secret\n", check=True, timeout=WAIT_S)
+        until("the cluster claims the store", lambda: list(store.glob("*/identity/*")))
         broker.stop()
         assert open_to_others(broker.data_dir) + open_to_others(store) == []
         notes = pathlib.Path(broker.data_dir, "notes.txt")
         notes.touch()
         for path in [broker.data_dir, *broker.data_dir.rglob("*")]:
             path.chmod(0o755 if path.is_dir() else 0o644)
+        # A shared store keeps its mode, so the cluster's directory in it must be closed.
+        [objects] = store.iterdir()
+        store.chmod(0o1777)
+        objects.chmod(0o755)
         broker.start()
         broker.stop()
+        assert open_to_others(store) == [store]
         assert open_to_others(broker.data_dir) == [notes]
         assert stat.S_IMODE(broker.data_dir.stat().st_mode) == 0o750
     finally:

@@ -5,11 +5,13 @@ use std::{io, thread};
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::http::header;
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
 use axum::routing::get;
 
 use corelog_base::config::HostPort;
 use corelog_http::connection_limit::{LimitedListener, Limits, bind};
+use corelog_http::host_check::HostCheck;
 
 /// The text that the listener serves until the process exits.
 pub struct MetricsPage(Arc<Mutex<Bytes>>);
@@ -18,7 +20,16 @@ impl MetricsPage {
     pub fn serve(address: &HostPort, text: String) -> io::Result<Self> {
         let page = Arc::new(Mutex::new(Bytes::from(text)));
         let served = page.clone();
-        let respond = move || {
+        // An operator who names another address has opened the page, under whichever DNS name.
+        let host_check = address.is_loopback().then(HostCheck::of_loopback);
+        let host_check = Arc::new(host_check);
+        let respond = move |request: Request| {
+            if let Some(check) = &*host_check
+                && !check.admits(&request)
+            {
+                let refusal = "The Host header must name a loopback address.\n";
+                return std::future::ready(Err((StatusCode::FORBIDDEN, refusal)));
+            }
             let headers = [
                 (
                     header::CONTENT_TYPE,
@@ -26,13 +37,8 @@ impl MetricsPage {
                 ),
                 (header::CONNECTION, "close"),
             ];
-            std::future::ready((
-                headers,
-                served
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .clone(),
-            ))
+            let text = served.lock().unwrap_or_else(PoisonError::into_inner);
+            std::future::ready(Ok((headers, text.clone())))
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

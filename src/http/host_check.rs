@@ -42,6 +42,14 @@ impl HostCheck {
         }
     }
 
+    /// The check of a listener on loopback that belongs to no node.
+    pub fn of_loopback() -> Self {
+        Self {
+            own_names: Vec::new(),
+            admits_private_names: false,
+        }
+    }
+
     /// Widens the check for a listener that other machines reach. Prometheus and the kubelet send a
     /// pod's address, and other clients the name of a service or of the machine.
     fn on_network(mut self, config: &BrokerConfig) -> Self {

@@ -19,6 +19,10 @@ pub enum MirrorError {
         "the source's address is unknown or needs TLS or SASL; pass --source or --source-config"
     )]
     SourceUnknown,
+    #[error(
+        "the source's credentials go only to servers that you name; pass --source, or add bootstrap.servers to --source-config"
+    )]
+    SourceUnnamed,
     #[error("the source and the target are the same cluster, {0}")]
     SameCluster(String),
     #[error(

@@ -20,6 +20,10 @@ pub(crate) fn connect(
 ) -> Result<(Link, Layout), MirrorError> {
     let mut endpoint = given.clone();
     if endpoint.addresses.is_empty() {
+        // Every client that may write to the state topic could redirect the login.
+        if given.security.has_credentials() {
+            return Err(MirrorError::SourceUnnamed);
+        }
         let cluster = topics
             .values()
             .next()

@@ -1,11 +1,15 @@
 """No copy is readable before its ACLs are. Both clusters allow everyone where no ACL applies, unless a test says otherwise."""
 
+import contextlib
+import http.client
+
 import pytest
 from harness.apache_kafka import ApacheKafka
 from harness.local_cluster import until
+from harness.ports import reserve
 from harness.secured import AUTHORIZER
 from harness.suite import CACHE
-from mirror_sides import CORELOG, Pair, Side
+from mirror_sides import CORELOG, SMALL, Pair, Side
 
 # The test and the mirror use the plaintext listeners.
 CLOSED = [*CORELOG, AUTHORIZER, "super.users=User:ANONYMOUS"]
@@ -49,6 +53,15 @@ def await_refusal(pair, topic, remedy):
 @pytest.fixture(scope="class")
 def start(binary, folder, start_cluster):
     return lambda configs: Secured(binary, folder, start_cluster, configs)
+
+
+@pytest.fixture(scope="class")
+def kafka(binary, folder):
+    (folder / "kafka").mkdir()
+    broker = ApacheKafka(CACHE / "kafka/libs", folder / "kafka", [*SMALL, *OPEN[len(CORELOG) :]])
+    broker.start()
+    yield Side(binary, broker.bootstrap)
+    broker.kill9()
 
 
 @pytest.fixture(scope="class")
@@ -119,6 +132,28 @@ class TestMirrorAcls:
         pair.target.run("mirror back --topics d")
         assert pair.source.values("d") == ["secret", "later"]
 
+    def test_the_sources_login_goes_to_no_address_that_only_the_state_topic_names(self, pair):
+        pair.source.fill("e")
+        as_bob, login = Pair(pair.folder, pair.source.bob, pair.target), f"--source-config {pair.folder}/bob.properties"
+        with as_bob.mirroring("e", login):
+            as_bob.await_copy("e")
+        assert "pass --source" in pair.target.refusal(f"mirror promote --topics e {login}")
+        pair.promote("e", f"{login} --groups e --source {as_bob.source.bootstrap}")
+
+    def test_the_metrics_of_clusters_with_logins_are_open_only_on_a_named_address(self, pair):
+        (port,) = reserve(1)
+        login = f"--source-config {pair.folder}/bob.properties"
+        for mirror, flags in ((Pair(pair.folder, pair.source.bob, pair.target), login), (Pair(pair.folder, pair.source, pair.target.bob), "")):
+            line = f"mirror run --source {mirror.source.bootstrap} --topics f --metrics :{port} {flags}"
+            assert f"--metrics 127.0.0.1:{port}" in mirror.target.run(line, code=2).stderr
+        pair.source.fill("f")
+        with pair.mirroring("f", f"--metrics 127.0.0.1:{port}"):
+            pair.await_copy("f")
+            for host, status in (("localhost", 200), ("rebound.example", 403)):
+                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as page:
+                    page.request("GET", "/metrics", headers={"Host": host})
+                    assert page.getresponse().status == status
+
 
 @pytest.mark.long
 class TestUnequalClusters:
@@ -146,20 +181,6 @@ class TestUnequalClusters:
         closed.promote("for-super-users")
         assert not closed.target.bob_reads("for-super-users")
 
-    def test_kafka_hides_whether_it_allows_everyone_so_a_copy_without_acls_opens_at_the_promotion(self, pair, binary):
-        (pair.folder / "kafka").mkdir()
-        kafka = ApacheKafka(CACHE / "kafka/libs", pair.folder / "kafka", OPEN[len(CORELOG) :])
-        kafka.start()
-        from_kafka = Pair(pair.folder, Side(binary, kafka.bootstrap), pair.target)
-        from_kafka.source.run("acl add --principal User:ann --topic k-private --operation Read")
-        for topic in ("k-private", "k-public"):
-            from_kafka.source.create(topic)
-        from_kafka.copy("k-.*", 2)
-        assert (pair.target.bob_reads("k-private"), pair.target.bob_reads("k-public")) == (False, False)
-        from_kafka.promote("k-.*")
-        assert (pair.target.bob_reads("k-private"), pair.target.bob_reads("k-public")) == (False, True)
-        kafka.kill9()
-
     def test_a_source_that_hides_its_acls_is_not_copied_to_a_target_that_allows_everyone(self, pair):
         pair.source.fill("hidden")
         pair.source.add("bob --topic hidden --operation All", "ann --cluster --operation Describe")
@@ -178,3 +199,72 @@ class TestUnequalClusters:
         with plain.mirroring("guarded", "--skip-acls"):
             plain.await_copy("guarded")
             plain.promote("guarded")
+
+
+@pytest.mark.long
+class TestFromKafka:
+    """Kafka hides whether it allows everyone, so a copy without ACLs is locked."""
+
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def pair(folder, kafka, start):
+        return Pair(folder, kafka, start(OPEN))
+
+    def test_a_copy_without_acls_opens_at_the_promotion(self, pair):
+        pair.source.run("acl add --principal User:ann --topic k-private --operation Read")
+        for topic in ("k-private", "k-public"):
+            pair.source.create(topic)
+        pair.copy("k-.*", 2)
+        assert (pair.target.bob_reads("k-private"), pair.target.bob_reads("k-public")) == (False, False)
+        pair.promote("k-.*")
+        assert (pair.target.bob_reads("k-private"), pair.target.bob_reads("k-public")) == (False, True)
+
+    def test_a_running_mirror_does_not_lock_the_group_of_a_promoted_topic_again(self, pair):
+        for topic in ("l-first", "l-second"):
+            pair.source.create(topic)
+            pair.source.write(topic, ["a", "b"])
+            pair.source.commit("l-group", topic, 1)
+        with pair.mirroring("l-.*"):
+            pair.await_commit("l-group", "l-second", 1)
+            assert pair.target.principals("l-group") == {"corelog-mirror-nobody"}
+            pair.promote("l-first")
+            pair.source.commit("l-group", "l-second", 2)
+            pair.await_commit("l-group", "l-second", 2)
+            pair.target.bob.run("consume l-first --group l-group --until-end")
+
+    def test_a_forced_promotion_names_the_locks_that_it_leaves(self, pair):
+        pair.source.create("m")
+        pair.source.commit("m-group", "m", 0)
+        with pair.mirroring("m"):
+            pair.await_commit("m-group", "m", 0)
+        [warning] = [text for text in pair.promote("m", "--force")["warnings"] if "acl remove" in text]
+        assert "--topic m; --group m-group" in warning
+        pair.target.run(warning.split("`")[1].removeprefix("corelog ") + " --topic m --group m-group")
+        pair.target.bob.run("consume m --group m-group --until-end")
+
+
+@pytest.mark.long
+class TestBrokersThatDisagree:
+    @staticmethod
+    def reconfigure(side, cluster, node, change):
+        file = cluster.folder / f"node-{node}/server.properties"
+        file.write_text(change(file.read_text()))
+        cluster.script("stop", node)
+        cluster.script("restart", node)
+        until("the broker is back", lambda: side.run(f"config describe --broker {node}", code=None).returncode == 0)
+
+    def test_a_source_allows_everyone_only_if_all_its_brokers_do(self, binary, folder, start, start_cluster):
+        cluster = start_cluster(3, OPEN)
+        pair = Pair(folder, Side(binary, cluster.bootstrap), start(OPEN))
+        self.reconfigure(pair.source, cluster, 3, lambda text: text.replace(OPEN[-1], ""))
+        pair.source.run("topic create closed --partitions 1 --replication-factor 1")
+        pair.copy("closed")
+        assert not pair.target.bob_reads("closed")
+
+    def test_a_broker_without_an_authorizer_does_not_hide_that_the_target_allows_everyone(self, binary, folder, start, start_cluster):
+        cluster = start_cluster(3, OPEN)
+        pair = Pair(folder, start(CLOSED), Side(binary, cluster.bootstrap))
+        self.reconfigure(pair.target, cluster, 1, lambda text: "\n".join(line for line in text.splitlines() if line not in OPEN[-3:]))
+        pair.source.create("closed")
+        pair.copy("closed")
+        assert "closed" in [acl["name"] for acl in pair.target.json("acl list")]

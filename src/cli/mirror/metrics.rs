@@ -6,7 +6,15 @@ use corelog_admin::tool_metrics::MetricsPage;
 use corelog_base::config::HostPort;
 use corelog_mirror::status::{PartitionStatus, State, Status};
 
-pub(super) fn serve(address: &HostPort) -> Result<MetricsPage, CliError> {
+/// The page has no login, so beside a cluster with logins the operator must name its address.
+pub(super) fn serve(address: &HostPort, has_logins: bool) -> Result<MetricsPage, CliError> {
+    if has_logins && address.host.is_empty() {
+        let port = address.port;
+        return Err(CliError::Usage(format!(
+            "--metrics :{port} would show topic names on every address without a login; pass \
+             --metrics 127.0.0.1:{port}, or open the page with --metrics 0.0.0.0:{port}"
+        )));
+    }
     MetricsPage::serve(address, render(&Status::default(), 0))
         .map_err(|error| CliError::Input(format!("cannot serve metrics at {address}: {error}")))
 }

@@ -49,7 +49,7 @@ pub(super) enum MirrorCommand {
 #[derive(Args, Debug)]
 pub(super) struct CommonArguments {
     /// Bootstrap servers of the source, comma-separated [default: bootstrap.servers in
-    /// --source-config; except for run, then those that run used]
+    /// --source-config; except for run and without credentials, then those that run used]
     #[arg(long, value_name = "HOST[:PORT]", value_delimiter = ',', value_parser = without_login)]
     source: Vec<String>,
     /// Client properties file for the source, like --command-config. All other connection flags
@@ -82,7 +82,8 @@ pub(super) struct RunArguments {
     /// Copy no ACLs. Clients that the source denies may then read the copies.
     #[arg(long)]
     skip_acls: bool,
-    /// Serve Prometheus metrics at http://HOST:PORT/metrics, without a login.
+    /// Serve Prometheus metrics at http://HOST:PORT/metrics. They show topic names without a
+    /// login, so HOST may be empty only if neither cluster has logins.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     metrics: Option<HostPort>,
     #[command(flatten)]

@@ -46,10 +46,13 @@ pub(super) fn run(arguments: &RunArguments) -> Result<Outcome, CliError> {
             "pass --source, or --source-config with bootstrap.servers".to_owned(),
         ));
     }
-    let page = arguments.metrics.as_ref().map(metrics::serve).transpose()?;
+    let target = common.cluster.endpoint()?;
+    let has_logins = source.security.has_credentials() || target.security.has_credentials();
+    let serve = |address| metrics::serve(address, has_logins);
+    let page = arguments.metrics.as_ref().map(serve).transpose()?;
     let mirror = Mirror::start(Options {
         source: source.clone(),
-        target: common.cluster.endpoint()?,
+        target,
         topics: topics.clone(),
         groups: arguments.groups.clone().unwrap_or_default(),
         bytes_per_s: arguments.rate,

@@ -9,11 +9,14 @@ mod policy;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use corelog_client::acls::{Acl, Operation, PatternType, Permission, ResourceType};
 use corelog_client::error::ErrorCode;
 
+use crate::error::listing;
+use crate::inventory::MirrorTopics;
 use crate::state::{self, Entry, Key, Problem, ProblemKind, STATE_TOPIC, Store};
 use crate::wire::acls::{self, Fallback};
 use crate::wire::{Failure, Layout, Link};
@@ -162,7 +165,15 @@ impl AclCopy {
                 unprotected
             }
             Self::Possible { source, target } => {
+                // A mirror keeps running beside a promotion, and must not lock these groups again.
+                // `read` refreshes the store last, so a removed lock implies a recorded promotion.
+                let switched = match kind {
+                    ResourceType::Group => store.groups_of_promoted_topics(),
+                    _ => BTreeSet::new(),
+                };
                 let changes = names.iter().filter_map(|&name| {
+                    let is_switched = switched.contains(name.as_str());
+                    let stage = if is_switched { Stage::Promotion } else { stage };
                     let added = added(store, kind, name);
                     let wanted = source.wanted(target, (kind, name), !added.is_empty(), stage);
                     Change::new(Key::Acls(kind, name), added, wanted, target)
@@ -208,6 +219,27 @@ pub(crate) fn lock_state_topic(link: &mut Link) -> Result<Option<String>, Failur
     Ok(Some(format!(
         "every client may use '{STATE_TOPIC}'; grant the target's user All on that topic"
     )))
+}
+
+/// Names the locks that remain on the promoted `topics` and their groups.
+pub(crate) fn lock_warning(store: &Store, topics: &MirrorTopics) -> Option<String> {
+    let is_locked = |kind, name| added(store, kind, name).contains(&policy::lock(kind, name));
+    let groups = topics.values().flat_map(|topic| {
+        let commits = store.under::<IgnoredAny>(&Key::Group(topic.id, "").to_string());
+        commits.into_iter().map(|(id, _)| id)
+    });
+    let groups = BTreeSet::from_iter(groups.filter(|id| is_locked(ResourceType::Group, id)));
+    let names = topics.keys().map(String::as_str);
+    let flags = names
+        .filter(|name| is_locked(ResourceType::Topic, name))
+        .map(|name| format!("--topic {name}"))
+        .chain(groups.iter().map(|id| format!("--group {id}")));
+    let what = format!(
+        "these stay closed to clients without an ACL, as the source's may be; to open one, pass it \
+         to `corelog acl remove --principal {} --yes`",
+        policy::NOBODY
+    );
+    listing(&what, &Vec::from_iter(flags))
 }
 
 pub(crate) fn problem(failure: &Failure) -> Problem {

@@ -9,7 +9,7 @@ use crate::wire::{Failure, Link};
 
 /// The principal of the lock: an ACL that matches no client, and exists so that
 /// `allow.everyone.if.no.acl.found` does not apply to its resource.
-const NOBODY: &str = "User:corelog-mirror-nobody";
+pub(super) const NOBODY: &str = "User:corelog-mirror-nobody";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {

@@ -19,7 +19,7 @@ use serde::Serialize;
 use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
 
-use crate::acls::{AclCopy, Stage};
+use crate::acls::{self, AclCopy, Stage};
 use crate::configs::{Subject, Subjects};
 use crate::deletions::Deletions;
 use crate::error::{MirrorError, listing};
@@ -363,6 +363,10 @@ impl Promoter<'_> {
         retry(limit, || {
             steps::advance(&mut self.target, &mut mirrors, MirrorState::Promoted)
         })?;
+        if self.store.refresh(&mut self.target).is_ok() {
+            let warning = acls::lock_warning(&self.store, &closed);
+            self.result.warnings.extend(warning);
+        }
         for (name, topic) in mirrors {
             let recorded = self.store.get::<Promotion>(&Key::Promotion(topic.id));
             let (copied_ends, aborted) = recorded

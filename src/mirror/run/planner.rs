@@ -191,17 +191,21 @@ impl Planner {
 
     /// A copy whose original is gone keeps its ACLs, and a promoted topic is the target's own.
     fn protect(&mut self, source: &Layout, target: &Layout) {
+        let copy = self
+            .shared
+            .acls(&mut self.source, &mut self.target, &mut self.store);
+        // A promotion may have begun, and removed the lock, since the inventory was read.
+        let is_fenced = |id| self.store.entry(&Key::Promotion(id)).is_some();
         let mut names = selected(source, &self.shared.options.topics);
         names.retain(|name| {
             !self.promoted.contains(*name)
                 && self.board.topics.get(*name).map_or_else(
                     || !target.topics.contains_key(*name),
-                    |entry| entry.topic.original(name, source).is_ok(),
+                    |entry| {
+                        entry.topic.original(name, source).is_ok() && !is_fenced(entry.topic.id)
+                    },
                 )
         });
-        let copy = self
-            .shared
-            .acls(&mut self.source, &mut self.target, &mut self.store);
         self.protection
             .renew(&copy, &mut self.target, &self.store, target, &names);
     }

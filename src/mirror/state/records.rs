@@ -43,6 +43,12 @@ impl Key<'_> {
         let (id, kind) = key.strip_prefix(Self::TOPICS)?.split_once('/')?;
         (kind == "report").then_some(id)
     }
+
+    /// For the text of a `Promotion` key, the prefix of that topic's `Group` keys.
+    pub(crate) fn groups_of_promotion(key: &str) -> Option<String> {
+        let (id, kind) = key.strip_prefix(Self::TOPICS)?.split_once('/')?;
+        (kind == "promotion").then(|| format!("{}{id}/group/", Self::TOPICS))
+    }
 }
 
 impl fmt::Display for Key<'_> {

@@ -1,6 +1,6 @@
 //! Reads and writes the state topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -177,6 +177,19 @@ impl Store {
             .map_while(|(key, value)| Some((key.strip_prefix(prefix)?, value)))
             .filter_map(|(rest, value)| Some((rest, serde_json::from_slice(value).ok()?)))
             .collect()
+    }
+
+    /// The groups whose commits were copied for a topic that is now fenced or promoted.
+    pub(crate) fn groups_of_promoted_topics(&self) -> BTreeSet<&str> {
+        let prefixes = self
+            .values
+            .keys()
+            .filter_map(|key| Key::groups_of_promotion(key));
+        let groups = prefixes.flat_map(|prefix| {
+            let keys = self.values.range(prefix.clone()..);
+            keys.map_while(move |(key, _)| key.strip_prefix(&prefix))
+        });
+        groups.collect()
     }
 
     /// Tombstones for the keys that start with `prefix` and whose rest `is_obsolete`.

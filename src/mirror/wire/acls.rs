@@ -16,6 +16,7 @@ const ACLS_PER_REQUEST_MAX: usize = 1_000;
 /// Kafka's number for the resource type BROKER.
 const BROKER_RESOURCE: i8 = 4;
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const AUTHORIZER_CLASS: &str = "authorizer.class.name";
 
 /// Who may use a resource to which no ACL applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,34 +40,39 @@ pub(crate) fn list(link: &mut Link) -> Result<Option<Vec<Acl>>, Failure> {
     }
 }
 
+/// Corelog allows everyone only if all brokers with an authorizer do, and ignores the others' config.
 pub(crate) fn fallback(link: &mut Link) -> Result<Fallback, Failure> {
     let layout = link.layout_of(&[])?;
-    let mut last = Failure::retriable("the cluster lists no brokers");
+    let mut found = Err(Failure::retriable("the cluster lists no brokers"));
     for (id, address) in layout.node_ids.iter().zip(&layout.brokers) {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(BROKER_RESOURCE)
             .with_resource_name(text(&id.to_string()))
-            .with_configuration_keys(Some(vec![text(ALLOW_EVERYONE)]));
+            .with_configuration_keys(Some(vec![text(ALLOW_EVERYONE), text(AUTHORIZER_CLASS)]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let results = match link.call(address, &request) {
             Ok(response) => response.results,
             Err(failure) => {
-                last = failure;
+                found = found.or(Err(failure));
                 continue;
             }
         };
         let Some(result) = results.first().filter(|result| result.error_code == 0) else {
             return Ok(Fallback::Unknown);
         };
-        let mut configs = result.configs.iter();
-        let config = configs.find(|config| config.name.as_str() == ALLOW_EVERYONE);
-        return Ok(match config.map(|config| config.value.as_deref()) {
-            Some(None) => Fallback::Unknown,
-            Some(Some(value)) if value.trim().eq_ignore_ascii_case("true") => Fallback::Everyone,
-            _ => Fallback::SuperUsers,
-        });
+        let value = |name: &str| {
+            let mut configs = result.configs.iter();
+            let config = configs.find(|config| config.name.as_str() == name);
+            config.map(|config| config.value.as_deref().map(str::trim))
+        };
+        found = match (value(AUTHORIZER_CLASS), value(ALLOW_EVERYONE)) {
+            (Some(Some("")), _) => found.or(Ok(Fallback::Unknown)),
+            (_, Some(None)) => return Ok(Fallback::Unknown),
+            (_, Some(Some(value))) if value.eq_ignore_ascii_case("true") => Ok(Fallback::Everyone),
+            _ => return Ok(Fallback::SuperUsers),
+        };
     }
-    Err(last)
+    found
 }
 
 /// Returns the ACLs that were refused.

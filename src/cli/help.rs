@@ -32,6 +32,7 @@ properties of the Java client (first line) or of librdkafka (second line):
     clientId, clientSecret and scope in sasl.jaas.config, or
       sasl.oauthbearer.client.credentials.client.id and .secret
     sasl.oauthbearer.client.id, .client.secret, .scope
+    http: beyond loopback needs CORELOG_ALLOW_HTTP_TOKEN_ENDPOINT=true
   CAs of the token endpoint
     ssl.truststore.* in sasl.jaas.config
     https.ca.location

@@ -108,6 +108,10 @@ impl HttpUrl {
         self.target.expose().starts_with("https://")
     }
 
+    pub(super) fn is_confidential(&self) -> bool {
+        self.is_confidential
+    }
+
     /// The same URL with the scheme https.
     pub fn over_tls(&self) -> Self {
         let (_, rest) = self

@@ -1,5 +1,7 @@
 //! The SASL credentials in a client's properties.
 
+use std::env;
+
 use corelog_base::model::{Secret, TlsSettings};
 use corelog_io::tls::client_config;
 use corelog_sasl::jaas::{self, LoginModule};
@@ -7,10 +9,14 @@ use corelog_sasl::{ClientLogin, Mechanism};
 
 use super::aws::{self, IamLogin};
 use super::error::{NO_KERBEROS, SecurityConfigError, SecurityFailure};
+use super::http::HttpUrl;
 use super::properties::{Properties, alternative_to, pem_trust_store};
 use super::token::{TokenEndpoint, TokenSource};
 
 pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+
+/// A variable and no property, because librdkafka rejects a file with a property that it lacks.
+const ALLOW_HTTP_VARIABLE: &str = "CORELOG_ALLOW_HTTP_TOKEN_ENDPOINT";
 
 const CLIENT_HANDLER: &str = "sasl.client.callback.handler.class";
 const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
@@ -185,6 +191,15 @@ fn token_source(sources: &Sources<'_>) -> Result<TokenSource, SecurityConfigErro
     let is_http = url.starts_with("https://") || url.starts_with("http://");
     if !is_http || url.split('/').nth(2).is_some_and(|host| host.contains('@')) {
         let reason = "expected an https, http or file URL without a user name";
+        return Err(SecurityConfigError::property(TOKEN_URL, reason));
+    }
+    let is_confidential =
+        url.starts_with("https://") || url.parse().is_ok_and(|url: HttpUrl| url.is_confidential());
+    if !is_confidential && !env::var(ALLOW_HTTP_VARIABLE).is_ok_and(|value| value == "true") {
+        let reason = format!(
+            "the client secret would cross the network unencrypted; use https, or accept that \
+             with the environment variable {ALLOW_HTTP_VARIABLE}=true"
+        );
         return Err(SecurityConfigError::property(TOKEN_URL, reason));
     }
     let id = [

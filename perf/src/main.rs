@@ -35,6 +35,7 @@ use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::null_broker::NullBroker;
 use crate::output::columns::Columns;
+use crate::output::escape::printable;
 use crate::output::progress::Progress;
 use crate::results::collection::{self, Collection};
 use crate::results::compare::{self, Comparison, Selection};
@@ -420,7 +421,7 @@ fn show(arguments: &ShowArgs) -> ExitCode {
     };
     match collection::stored_text(path).map_or_else(table, Ok) {
         Ok(text) => {
-            print!("{text}");
+            print!("{}", printable(&text));
             ExitCode::SUCCESS
         }
         Err(error) => fail(EXIT_USAGE, &error),
@@ -428,6 +429,7 @@ fn show(arguments: &ShowArgs) -> ExitCode {
 }
 
 fn rerun(arguments: &RerunArgs) -> ExitCode {
+    rerun::withhold_login_unless_named(arguments);
     match rerun::other_command_line(arguments) {
         Ok(None) => {}
         Ok(Some(argv)) => {
@@ -556,6 +558,6 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
 }
 
 fn fail(code: u8, error: &dyn std::fmt::Display) -> ExitCode {
-    eprintln!("corelog-perf: {error}");
+    eprintln!("corelog-perf: {}", printable(&error.to_string()));
     ExitCode::from(code)
 }

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use corelog_client::bootstrap::without_login;
 use corelog_client::security::SecurityArguments;
 
+use crate::input::withheld_login;
 use crate::results::collection::{self, COMMITS, REPRODUCE};
 use crate::results::report::provenance::{HIDDEN, without_secrets};
 use crate::results::report::{OccupiedError, Schema, StoredError, StoredReport, check_free};
@@ -16,8 +18,8 @@ pub struct RerunArgs {
     /// Directory for the new report; it must be new or empty
     #[arg(long)]
     pub out: Option<PathBuf>,
-    /// Run against this cluster instead of the one in the report
-    #[arg(long, short)]
+    /// Run against this cluster instead of the one in the report. A rerun with credentials needs it
+    #[arg(long, short, value_parser = without_login)]
     pub bootstrap: Option<String>,
     /// The admin endpoints of that cluster, separated by commas
     #[arg(long, value_name = "URL", requires = "bootstrap")]
@@ -69,6 +71,22 @@ const PROGRAMS: [&str; 4] = [
 
 /// The short form of `--bootstrap`. Its value is attached or in the next argument.
 pub const SHORT_BOOTSTRAP: &str = "-b";
+
+/// Anyone can write a report, so only `--bootstrap` says which cluster gets the credentials. That
+/// flag also replaces every other server of the report.
+pub fn withhold_login_unless_named(arguments: &RerunArgs) {
+    if arguments.bootstrap.is_some() {
+        return;
+    }
+    let argv = collection::command_line(&arguments.report).unwrap_or_default();
+    withheld_login::withhold(match argv.get(1).map(String::as_str) {
+        Some("versus") => {
+            let line = without_secrets(&argv).join(" ");
+            format!("check its command line, and run it yourself: {line}")
+        }
+        _ => "pass --bootstrap HOST:PORT, and --broker-metrics for the metrics".to_owned(),
+    });
+}
 
 /// Rebuilds the arguments of the run in `arguments.report`. The output paths come from `arguments`, never from the old run.
 pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {

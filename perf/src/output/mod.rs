@@ -1,6 +1,7 @@
 //! Building blocks for output: text tables, HTML pages, charts and the progress bar.
 
 pub mod columns;
+pub mod escape;
 pub mod page;
 pub mod progress;
 

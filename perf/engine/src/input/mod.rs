@@ -5,3 +5,4 @@ pub mod quantity;
 pub mod replay_from;
 pub mod spelling;
 mod units;
+pub mod withheld_login;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use corelog_client::security::SecurityArguments;
 
+use crate::commands::worker::REPRODUCE_PREFIX;
 use crate::input::{bootstrap, quantity};
 use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::provenance::{HIDDEN, without_secret};
@@ -71,7 +72,7 @@ pub struct ReproduceArgs {
     #[arg(long, value_name = "COMMAND", requires = "kill_command")]
     pub restart_command: Option<String>,
     /// Prefix of the topics clicks, orders, logs, full-load-large and full-load-java, which must not exist and are deleted afterwards
-    #[arg(long, default_value = "reproduce-", value_name = "TEXT", value_parser = topic_prefix)]
+    #[arg(long, default_value = REPRODUCE_PREFIX, value_name = "TEXT", value_parser = topic_prefix)]
     pub topic_prefix: String,
     /// Only check the brokers, admin endpoints, workers, disk space and topic names
     #[arg(long)]

@@ -21,7 +21,7 @@ pub use clock_offset::ClockOffset;
 pub use error::{ServeError, WorkerError};
 pub use link::{Link, LinkControl};
 pub use message::Ended;
-pub use scope::{Scope, WorkerArgs};
+pub use scope::{REPRODUCE_PREFIX, Scope, WorkerArgs};
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};

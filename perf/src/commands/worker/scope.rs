@@ -11,8 +11,11 @@ use crate::input::bootstrap;
 use crate::kafka::client::named_cluster;
 use crate::load::thread_group::LoadOrder;
 
-/// The names of the temporary topics of all commands start with this.
-const OWN_PREFIX: &str = "corelog-perf-";
+/// The default start of the names of the topics of `reproduce`.
+pub const REPRODUCE_PREFIX: &str = "reproduce-";
+
+/// The names of the temporary topics of all commands start with one of these.
+const OWN_PREFIXES: [&str; 2] = ["corelog-perf-", REPRODUCE_PREFIX];
 
 #[derive(Args)]
 pub struct WorkerArgs {
@@ -63,7 +66,8 @@ impl Scope {
         if security.has_credentials() {
             let servers = named.or(of_file).or_else(bootstrap::of_environment);
             named = Some(servers.ok_or(ScopeError::NoCluster)?);
-            scope.prefixes = Some([&[OWN_PREFIX.to_owned()], &arguments.topic[..]].concat());
+            scope.prefixes =
+                Some([&OWN_PREFIXES.map(str::to_owned), &arguments.topic[..]].concat());
         }
         if let Some(servers) = named {
             named_cluster::confine_to(&bootstrap::with_ports(&servers));
@@ -99,7 +103,7 @@ impl Scope {
 }
 
 /// The topics and groups of `order`. A run's groups start with the name of their topic, and its
-/// transactional ids with `OWN_PREFIX`.
+/// transactional ids with `corelog-perf-`.
 fn names(order: &LoadOrder) -> impl Iterator<Item = &String> {
     let readers = order.consumers.iter().chain(&order.scan.readers);
     let members = order.members.iter();

@@ -20,6 +20,7 @@ use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
 use crate::load::payload::FILE_BYTES_MAX;
 use crate::load::thread_group::{LoadEvent, LoadOrder, ThreadGroup, ThreadGroupControl};
+use crate::output::escape::printable;
 use crate::output::plural::counted;
 use crate::probe::clock::Clock;
 use crate::results::report::provenance::Machine;
@@ -286,5 +287,5 @@ fn work(
 
 /// Prints one line, and ignores a closed stdout.
 pub fn say(name: &str, what: &str) {
-    let _ = writeln!(std::io::stdout(), "{name}: {what}");
+    let _ = writeln!(std::io::stdout(), "{name}: {}", printable(what));
 }

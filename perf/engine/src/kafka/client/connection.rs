@@ -1,6 +1,7 @@
 //! Wraps Corelog's client connection with the load generator's client id and timeouts. The caller names the API versions, so that all
 //! brokers get the same requests. `producer/` and `fetch.rs` handle the load's own traffic directly on the socket.
 
+use std::io;
 use std::sync::{LazyLock, RwLock};
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size}
 
 use super::error::ClientError;
 use super::named_cluster;
+use crate::input::withheld_login;
 
 pub const CLIENT_ID: &str = "corelog-perf";
 
@@ -60,7 +62,12 @@ impl Connection {
     /// Connects and fetches the broker's API versions.
     pub fn open(address: &str) -> Result<Self, ClientError> {
         named_cluster::admit(address)?;
-        connection::Connection::open_secured(address, &OPTIONS, &security()).map(Self)
+        let security = security();
+        withheld_login::check(&security).map_err(|reason| ClientError::Connect {
+            address: address.to_owned(),
+            source: io::Error::other(reason),
+        })?;
+        connection::Connection::open_secured(address, &OPTIONS, &security).map(Self)
     }
 
     /// Converts the connection for a caller that does its own non-blocking I/O.

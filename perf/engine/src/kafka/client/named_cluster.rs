@@ -47,7 +47,10 @@ pub fn admit(address: &str) -> Result<(), ClientError> {
         .as_ref()
         .is_none_or(|(at, _)| at.elapsed() >= LOOK_UP_INTERVAL)
     {
-        let error = cluster.look_up().err().map(|error| error.to_string());
+        let error = cluster
+            .look_up(address)
+            .err()
+            .map(|error| error.to_string());
         *last = Some((Instant::now(), error));
     }
     if cluster.knows(address) {
@@ -71,23 +74,26 @@ impl NamedCluster {
         lock(&self.brokers).contains(address)
     }
 
-    /// Asks the named servers in order, until one answers.
-    fn look_up(&self) -> Result<(), ClientError> {
+    /// Asks the named servers in order, until one lists `address`. For `versus`, they belong to two
+    /// clusters. Fails if no server answers.
+    fn look_up(&self, address: &str) -> Result<(), ClientError> {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        let mut result = Ok(());
+        let (mut has_response, mut last_error) = (false, None);
         for server in &self.servers {
-            let response =
-                Connection::open(server).and_then(|mut connection| connection.call(&request, 1, 8));
-            result = response.map(|metadata| {
-                let listed = metadata.brokers.iter();
-                lock(&self.brokers)
-                    .extend(listed.map(|broker| format!("{}:{}", &*broker.host, broker.port)));
-            });
-            if result.is_ok() {
+            match Connection::open(server).and_then(|mut server| server.call(&request, 1, 8)) {
+                Ok(metadata) => {
+                    has_response = true;
+                    let listed = metadata.brokers.iter();
+                    lock(&self.brokers)
+                        .extend(listed.map(|broker| format!("{}:{}", &*broker.host, broker.port)));
+                }
+                Err(error) => last_error = Some(error),
+            }
+            if self.knows(address) {
                 break;
             }
         }
-        result
+        last_error.filter(|_| !has_response).map_or(Ok(()), Err)
     }
 }
 

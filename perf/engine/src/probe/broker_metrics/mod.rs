@@ -16,6 +16,7 @@ use corelog_client::security::{HttpClient, HttpUrl, Security, UrlError};
 use ureq::http::{Request, StatusCode};
 
 use self::exposition::{Sample, samples};
+use crate::input::withheld_login;
 
 /// The timeout of a scrape. It is short, because the values of a slower scrape would not reflect the time at which it was requested.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -140,6 +141,7 @@ impl MetricsUrl {
     }
 
     fn get(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
+        withheld_login::check(security)?;
         let get = |url| HttpClient::new(url, security, SCRAPE_TIMEOUT).send("", Request::default());
         let mut response = get(self.0.clone())?;
         // An admin listener that has inherited TLS refuses plain HTTP, and serves HTTPS on the same port.
@@ -153,6 +155,9 @@ impl MetricsUrl {
         match response.status() {
             StatusCode::UNAUTHORIZED if !security.protocol().uses_sasl() => {
                 return Err("it requires a login; pass --sasl-username or --command-config".into());
+            }
+            StatusCode::FORBIDDEN if !self.0.uses_tls() && !security.protocol().uses_tls() => {
+                return Err("HTTP 403 Forbidden; the listener may need https and a login, the user Describe on the cluster, or the broker this host in admin.allowed.hosts".into());
             }
             StatusCode::FORBIDDEN => {
                 return Err("HTTP 403 Forbidden; the user needs Describe on the cluster, or the broker needs this host in admin.allowed.hosts".into());

@@ -120,6 +120,8 @@ class TestChartValues:
         assert (endpoint["scheme"], "basicAuth" in endpoint, len(objects(done, "Secret"))) == (scheme, logs_in, logs_in)
         [broker] = objects(done, "StatefulSet")[0]["spec"]["template"]["spec"]["containers"]
         assert broker["readinessProbe"]["httpGet"]["scheme"] == scheme.upper()
+        [files] = (found["data"] for found in objects(done, "ConfigMap") if "perf.json" in found["data"])
+        assert json.loads(files["perf.json"])["metrics_user"] == ("admin" if logs_in else "")
 
     @pytest.mark.parametrize("flag", ["sasl.secretName=s", "external.withoutLogin=true", "external.loadBalancerSourceRanges={10.0.0.0/8}"])
     def test_a_login_or_one_value_admits_external_clients(self, helm, flag):

@@ -43,3 +43,8 @@ def test_only_the_flags_for_earlier_reports_upload_a_directory(upload):
     for directory in (command[2], command[3].partition("=")[2]):
         assert pathlib.Path(directory, "report.json").read_text() == "{}"
     assert command[4:] == ["--name", "costs"]
+
+
+def test_the_workers_accept_the_topics_that_the_command_names():
+    command = ["run", "--topic", "a", "--topic-config=b=c", "--topics", "2", "--topic-prefix=d-"]
+    assert SCRIPT["topic_flags"](command) == ["--topic=a", "--topic=d-"]

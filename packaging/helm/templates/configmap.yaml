@@ -23,4 +23,5 @@ data:
   {{- range $id := until (int .Values.replicas) }}
     {{- $urls = append $urls (printf "%s://%s-%d.%s:9644" (include "corelog.adminScheme" $) (include "corelog.name" $) $id (include "corelog.domain" $)) }}
   {{- end }}
-  perf.json: {{ dict "pod" $pod "broker_metrics" $urls | toJson | quote }}
+  {{- $user := eq (include "corelog.adminProtocol" .) "SASL_PLAINTEXT" | ternary .Values.sasl.username "" }}
+  perf.json: {{ dict "pod" $pod "broker_metrics" $urls "metrics_user" $user | toJson | quote }}

@@ -4,6 +4,8 @@ import base64
 import contextlib
 import http.server
 import json
+import os
+import runpy
 import socket
 import subprocess
 import threading
@@ -13,6 +15,7 @@ import pytest
 from harness.broker import Corelog, free_ports
 from harness.local_cluster import run
 from harness.secured import PASSWORD, USER, SecuredBroker
+from harness.suite import CHECKOUT
 from testkit.cluster import has
 
 SHORT_LOAD = "--rate 1MB/s --partitions 1 --warmup 0s --duration 200ms --read-duration 0s --baseline-seconds 0s".split()
@@ -39,6 +42,10 @@ def server(without_login=401, location=None):
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
+
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.do_GET()
 
         def log_message(self, *_):
             pass
@@ -95,13 +102,73 @@ def test_a_worker_lends_its_credentials_neither_to_another_cluster_nor_to_other_
     with worker(binary, "--command-config", broker.config, "--topic", "allowed") as address:
         own = [*load, "--workers", address, "--command-config", broker.config]
         has(run(*own, "--topic", "salaries", code=1), "only for temporary topics")
+        run(*own, "--topic", "reproduce-light")
         alias = broker.addresses["SASL_SSL"].replace("127.0.0.1", "localhost")
         run(*own, "--topic", "allowed", "-b", alias, "--group-assignment", "range")
         (folder / "other").mkdir()
         with SecuredBroker(binary, folder / "other", like=broker) as other:
             has(run(*own, "-b", other.addresses["SASL_SSL"], code=1), "not a broker of the worker's --bootstrap")
+            # As for `versus`. The run names a broker that only the second server lists.
+            both = f"{broker.addresses['SASL_SSL']},{other.addresses['SASL_SSL'].replace('127.0.0.1', 'localhost')}"
+            with worker(binary, "--command-config", broker.config, "-b", both) as shared:
+                run(*load, "--workers", shared, "--command-config", broker.config, "-b", other.addresses["SASL_SSL"])
     login = ["--sasl-username", USER, "--sasl-password-file", broker.write("password", PASSWORD)]
     has(run(f"{binary}-perf", "worker", "--listen", "127.0.0.1:0", *login, code=2), "pass --bootstrap")
+
+
+def test_a_rerun_logs_in_only_where_its_own_flags_say(binary, broker, folder):
+    perf, address = f"{binary}-perf", broker.addresses["SASL_SSL"]
+    run(perf, "run", *SHORT_LOAD, "--command-config", broker.config, "--json", path := folder / "report.json")
+    report = json.loads(path.read_text())
+
+    def rerun(argv, *flags, code):
+        report["provenance"]["argv"] = ["corelog-perf", "run", *SHORT_LOAD, *argv]
+        path.write_text(json.dumps(report))
+        return run(perf, "rerun", path, *flags, code=code)
+
+    login = ["--command-config", str(broker.config)]
+    with socket.create_server(("127.0.0.1", 0)) as stranger, server() as (port, logins):
+        stranger.setblocking(False)
+        elsewhere, metrics = ["-b", f"127.0.0.1:{stranger.getsockname()[1]}"], [f"--broker-metrics=http://127.0.0.1:{port}"]
+        for servers, code in ((elsewhere, 1), (metrics, 2)):
+            has(rerun(servers, *login, code=code), "pass --bootstrap")
+            has(rerun(servers + login, code=code), "pass --bootstrap")
+        rerun(elsewhere + metrics + login, "-b", address, code=0)
+        assert not any(logins)
+        with pytest.raises(BlockingIOError):
+            stranger.accept()
+    rerun(["-b", broker.bootstrap], code=0)
+
+
+def test_a_stored_report_cannot_drive_the_terminal(binary, folder):
+    (folder / "report.json").write_text(json.dumps({"argv": ["scripts/\x1b[2J"]}))
+    (folder / "report.txt").write_text("\x1b[2J\n")
+    for command, code in (("show", 0), ("rerun", 2)):
+        assert r"\u{1b}[2J" in run(f"{binary}-perf", command, folder / "report.json", code=code)
+
+
+def test_a_client_secret_crosses_a_network_unencrypted_only_if_the_operator_says_so(binary, broker):
+    def log_in(host, **variables):
+        properties = broker.librdkafka_properties("SASL_SSL", "OAUTHBEARER")
+        properties["sasl.oauthbearer.token.endpoint.url"] = f"http://{host}:{port}/token"
+        command = [binary, "topic", "list", "--timeout=1s", "--command-config", broker.write_properties("oauth", properties)]
+        return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=60).stderr
+
+    with server() as (port, logins):
+        has(log_in(NOT_LOOPBACK), "CORELOG_ALLOW_HTTP_TOKEN_ENDPOINT=true")
+        assert logins == []
+        for host, variables in ((NOT_LOOPBACK, {"CORELOG_ALLOW_HTTP_TOKEN_ENDPOINT": "true"}), ("127.0.0.1", {})):
+            has(log_in(host, **variables), "access_token")
+
+
+def test_the_coordinator_of_a_chart_with_logins_but_no_tls_reads_the_metrics(binary, broker, folder):
+    password = "a b,c@/%$ü'\\"
+    with server() as (port, logins):
+        chart = {"broker_metrics": [f"http://{NOT_LOOPBACK}:{port}"], "metrics_user": "ad@min"}
+        command = runpy.run_path(str(CHECKOUT / "scripts/kubernetes-perf"))["coordinator_command"](chart, ["run", *SHORT_LOAD])
+        variables = {"PATH": f"{os.path.dirname(binary)}:{os.environ['PATH']}", "CORELOG_SASL_PASSWORD": password}
+        subprocess.run(command, cwd=folder, env=variables | {"CORELOG_BOOTSTRAP": broker.bootstrap}, check=True, timeout=60)
+    assert set(logins) == {basic(f"ad@min:{password}")}
 
 
 def test_a_password_in_a_url_is_sent_but_is_in_no_report(binary, folder):

@@ -404,6 +404,8 @@ def a_cluster_without_peer_tls_gets_it_one_broker_at_a_time(site):
     load.stop()
     load.audit()
     assert migrations() == [""] * 3 and site.open_doors() == [["admin 9644", "kafka 9092"]] * 3
+    site.configs["inter.broker.listener.name"] = "PLAINTEXT"
+    site.refuses("deploy", site.deb, "would drop the generated peer certificate")
 
 
 if __name__ == "__main__":

@@ -94,6 +94,7 @@ class Request:
     package_hash: str
     config_hash: str
     peer_step: int  # How far the generated peer TLS is turned on, from 0 to 3.
+    has_own_peer_certificate: bool
     health_timeout: str
     allow_stop: str
     command_config: str
@@ -455,6 +456,11 @@ def deployed_host_problems(request: Request, record: Record, is_running: bool) -
                 yield f"the {name} cannot change from {record.identity[name]} to {value}"
         if request.action == "deploy" and record.package_hash not in ("", request.package_hash):
             yield "another package is installed; deploy with that package, or upgrade"
+        if record.peer_step > 1 and not (request.peer_step or request.has_own_peer_certificate or request.alone):
+            yield (
+                "corelog_configs would drop the generated peer certificate, which the other brokers expect; to take it over, copy "
+                "peer.security.protocol and listener.name.peer.* from /etc/corelog/server.properties into corelog_configs"
+            )
         # After a failed restart, the next upgrade continues with that broker.
         if request.action == "upgrade" and not is_running and record.was_healthy:
             yield "the broker is not running; start it before the upgrade"

@@ -102,6 +102,7 @@ corelog_request:
     {{ ([corelog_all_configs, corelog_environment] if corelog_environment else corelog_all_configs)
        | to_json(sort_keys=true) | hash('sha256') if corelog_is_broker else '' }}
   peer_step: "{{ corelog_peer_step }}"
+  has_own_peer_certificate: "{{ 'listener.name.peer.ssl.keystore.location' in corelog_configs }}"
   health_timeout: "{{ corelog_health_timeout | string }}"
   allow_stop: "{{ corelog_allow_stop if corelog_allow_stop is string else corelog_allow_stop | join(',') }}"
   command_config: "{{ corelog_command_config }}"

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use corelog_base::config::{BrokerConfig, StoreAddress};
+use corelog_io::fs;
 use corelog_io::privacy::close_directory;
 
 /// How the names begin that a node gives to the entries of a log directory, except for replicas.
@@ -33,9 +34,9 @@ pub(super) fn close_store(config: &BrokerConfig, address: &StoreAddress) {
     {
         close(directory, |_| false);
         // The store's root stays open if it is shared or another user's, as a mounted volume is.
-        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let paths = entries.map(|entry| entry.path());
-        for cluster in paths.filter(|path| path.join("identity").is_dir()) {
+        for cluster in paths.filter(|path| fs::is_dir(path.join("identity"))) {
             close(&cluster, |_| false);
         }
     }

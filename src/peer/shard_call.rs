@@ -323,52 +323,12 @@ mod tests {
     use super::*;
     use crate::transaction_message::ITEM_BYTES_PER_MESSAGE_MAX;
     use corelog_base::model::share_state::{LoadId, SHARE_WINDOW_OFFSETS_MAX};
-    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId};
-    use corelog_io::checksum_frame::checksum;
+    use corelog_base::model::{PartitionIndex, TopicId};
 
     const PARTITION: TopicPartition = TopicPartition {
         topic: TopicId::ZERO,
         partition: PartitionIndex(3),
     };
-
-    #[test]
-    fn messages_about_transactions_have_the_released_bytes() {
-        let verify = Verify {
-            coordinator: PARTITION,
-            transactional_id: "a long transactional id".into(),
-            producer_id: 7,
-            producer_epoch: 1,
-            partition: PARTITION,
-            is_v2: true,
-        };
-        let markers = WriteMarkers {
-            producer_id: 7,
-            producer_epoch: 1,
-            coordinator_epoch: 2,
-            is_commit: true,
-            is_v2: false,
-            partitions: vec![(PARTITION, LeaderEpoch(4))],
-        };
-        let (from_shard, connection, number) = (1, 2, RequestNumber(9));
-        let items = vec![
-            (number, Request::Verify(verify)),
-            (number, Request::WriteMarkers(markers)),
-        ];
-        let new = archive::encode(&Requests {
-            from_shard,
-            connection,
-            items,
-        });
-        assert_eq!((new.len(), checksum(&[&new])), (0, 0));
-
-        let (fenced, results) = (Verification::Fenced, vec![MarkerResult::Retry; 3]);
-        let new: Responses = vec![
-            (number, Response::Verify(fenced)),
-            (number, Response::WriteMarkers(results)),
-        ];
-        let new = archive::encode(&new);
-        assert_eq!((new.len(), checksum(&[&new])), (1, 1));
-    }
 
     #[test]
     fn the_largest_snapshot_fits_into_a_message() {

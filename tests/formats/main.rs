@@ -11,3 +11,4 @@ mod record_codec;
 mod record_timestamps;
 mod record_validation;
 mod recovery;
+mod shard_calls;

@@ -23,7 +23,7 @@ fn command_lines(swept: &str, others: &str) -> Vec<String> {
 #[test]
 fn two_flags_give_every_combination_and_the_last_changes_fastest() {
     assert_eq!(
-        command_lines("acks=1,all copies=1,3", ""),
+        command_lines("acks=1,all replication-factor=1,3", ""),
         [
             "--acks=1 --replication-factor=1",
             "--acks=1 --replication-factor=3",
@@ -57,7 +57,7 @@ fn a_wrong_sweep_is_refused_with_its_reason() {
         ("flush.messages=1,2", "", "topic-config=flush.messages=A,B"),
         ("out=a,b", "", "the same for all points"),
         ("binary=a,b", "", "the same for all points"),
-        ("copies=1,2 replication-factor=3,4", "", "twice"),
+        ("replication-factor=1,2 replication-factor=3,4", "", "twice"),
         ("acks=1,all", "--acks=0", "both set and swept"),
         (
             "replication-factor=1,2",

@@ -49,5 +49,5 @@ fn messages_about_transactions_have_the_released_bytes() {
         (number, Response::WriteMarkers(results)),
     ];
     let bytes = archive::encode(&responses);
-    assert_eq!((bytes.len(), checksum(&[&bytes])), (1, 1));
+    assert_eq!((bytes.len(), checksum(&[&bytes])), (64, 1_306_167_399));
 }

@@ -143,9 +143,9 @@ class TestMirrorAcls:
     def test_the_metrics_of_clusters_with_logins_are_open_only_on_a_named_address(self, pair):
         (port,) = reserve(1)
         login = f"--source-config {pair.folder}/bob.properties"
-        for mirror, flags in ((Pair(pair.folder, pair.source.bob, pair.target), login), (Pair(pair.folder, pair.source, pair.target.bob), "")):
-            line = f"mirror run --source {mirror.source.bootstrap} --topics f --metrics :{port} {flags}"
-            assert f"--metrics 127.0.0.1:{port}" in mirror.target.run(line, code=2).stderr
+        for source, target, flags in ((pair.source.bob, pair.target, login), (pair.source, pair.target.bob, "")):
+            line = f"mirror run --source {source.bootstrap} --topics f --metrics :{port} {flags}"
+            assert f"--metrics 127.0.0.1:{port}" in target.run(line, code=2).stderr
         pair.source.fill("f")
         with pair.mirroring("f", f"--metrics 127.0.0.1:{port}"):
             pair.await_copy("f")

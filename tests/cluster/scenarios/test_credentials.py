@@ -8,6 +8,7 @@ import os
 import runpy
 import socket
 import subprocess
+import tempfile
 import threading
 
 import pytest
@@ -124,7 +125,7 @@ def test_a_rerun_logs_in_only_where_its_own_flags_say(binary, broker, folder):
     def rerun(argv, *flags, code):
         report["provenance"]["argv"] = ["corelog-perf", "run", *SHORT_LOAD, *argv]
         path.write_text(json.dumps(report))
-        return run(perf, "rerun", path, *flags, code=code)
+        return run(perf, "rerun", path, "--out", tempfile.mkdtemp(dir=folder), *flags, code=code)
 
     login = ["--command-config", str(broker.config)]
     with socket.create_server(("127.0.0.1", 0)) as stranger, server() as (port, logins):

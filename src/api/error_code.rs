@@ -30,6 +30,7 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
         // Kafka returns this code to every client, regardless of its ACLs.
         CreateTopicError::ClusterMetadata => ResponseError::InvalidRequest,
         CreateTopicError::Exists(_) => ResponseError::TopicAlreadyExists,
+        CreateTopicError::CoordinatorAway { .. } => ResponseError::CoordinatorNotAvailable,
         CreateTopicError::Twice(_) => ResponseError::InvalidRequest,
         CreateTopicError::Layout(error) => of_layout(error),
         // CreateTopics rejects a config without a value with INVALID_CONFIG, whereas the AlterConfigs APIs use INVALID_REQUEST.

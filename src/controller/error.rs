@@ -6,7 +6,7 @@ use super::log::{
     BadChange, CHANGE_BYTES_MAX, DataDirectoryError, LevelViolation, MetadataLogError,
 };
 use corelog_base::config::{ConfigError, HostPort};
-use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use corelog_base::model::internal_topic::{CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC};
 use corelog_base::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use corelog_base::model::{
     NodeId, PartitionIndex, TopicId, TopicName, TopicNameError, TopicPartition, counted,
@@ -168,6 +168,11 @@ pub enum CreateTopicError {
     Collides { name: String, other: String },
     #[error("topic '{0}' appears twice in the request")]
     Twice(String),
+    #[error(
+        "topic '{name}' was deleted, and broker {node} may still take offset commits for the old \
+         topic: {OFFSETS_TOPIC} needs a running leader for each partition, or choose another name"
+    )]
+    CoordinatorAway { name: String, node: NodeId },
     #[error("{0}")]
     Layout(#[from] LayoutError),
     #[error("{0}")]

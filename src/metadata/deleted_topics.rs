@@ -1,42 +1,58 @@
-//! The ids of the topics that were deleted last. They are the evidence on which a broker deletes a
+//! The topics that were deleted last. Their ids are the evidence on which a broker deletes a
 //! directory that it finds later: a topic can also be unknown because the metadata is an older copy.
+//! The checksums of their names tell a recreation from a first creation.
 
 use std::collections::VecDeque;
 
 use super::record::MetadataRecord;
-use corelog_base::model::TopicId;
+use corelog_base::model::{TopicId, TopicName};
+use corelog_io::checksum_frame::checksum;
 
-/// Beyond this many ids, the oldest is forgotten. A directory of that topic is then kept and reported.
+/// Beyond this many topics, the oldest is forgotten. A directory of that topic is then kept and reported.
 const DELETED_TOPICS_MAX: usize = 10_000;
 
-/// Oldest first. Empty below cluster level 10, whose snapshots cannot hold the ids.
+/// Oldest first. Empty below cluster level 10, whose snapshots cannot hold them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct DeletedTopics(VecDeque<TopicId>);
+pub(super) struct DeletedTopics(VecDeque<(TopicId, u32)>);
 
 impl DeletedTopics {
-    pub fn add(&mut self, topic: TopicId) {
+    pub fn add(&mut self, topic: TopicId, name: &TopicName) {
+        self.add_stored(topic, checksum_of(name));
+    }
+
+    pub fn add_stored(&mut self, topic: TopicId, name_checksum: u32) {
         if self.0.len() == DELETED_TOPICS_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(topic);
+        self.0.push_back((topic, name_checksum));
     }
 
     pub fn contains(&self, topic: TopicId) -> bool {
-        self.0.contains(&topic)
+        self.iter().any(|deleted| deleted == topic)
+    }
+
+    /// Rarely also true for another name.
+    pub fn may_contain_name(&self, name: &TopicName) -> bool {
+        let wanted = checksum_of(name);
+        self.0.iter().any(|(_, deleted)| *deleted == wanted)
     }
 
     pub fn remove(&mut self, topic: TopicId) {
-        self.0.retain(|deleted| *deleted != topic);
+        self.0.retain(|(deleted, _)| *deleted != topic);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = TopicId> {
-        self.0.iter().copied()
+        self.0.iter().map(|(topic, _)| *topic)
     }
 
     pub fn to_record(&self) -> Option<MetadataRecord> {
-        let ids = self.iter().map(|topic| topic.0.as_u128());
-        (!self.0.is_empty()).then(|| MetadataRecord::DeletedTopicsSet(ids.collect()))
+        let topics = self.0.iter().map(|(id, name)| (id.0.as_u128(), *name));
+        (!self.0.is_empty()).then(|| MetadataRecord::DeletedTopicsSet(topics.collect()))
     }
+}
+
+fn checksum_of(name: &TopicName) -> u32 {
+    checksum(&[name.as_str().as_bytes()])
 }
 
 #[cfg(test)]
@@ -74,6 +90,8 @@ mod tests {
         let image = after_deletions(ClusterLevel::SafeDefaults, count);
         let restored = MetadataImage::from_records(&image.to_records()).unwrap();
         assert_eq!(ids(&restored), Vec::from_iter(3..=count));
+        let was_deleted = |name| restored.may_have_deleted(&TopicName::new(name).unwrap());
+        assert_eq!(["t", "u"].map(was_deleted), [true, false]);
     }
 
     #[test]

@@ -174,6 +174,11 @@ impl MetadataImage {
         self.deleted_topics.iter()
     }
 
+    /// Whether one of the topics that were deleted last had this name. Rarely also true otherwise.
+    pub fn may_have_deleted(&self, name: &TopicName) -> bool {
+        self.deleted_topics.may_contain_name(name)
+    }
+
     /// The number of partitions without a leader, which Kafka calls offline partitions.
     pub fn leaderless_count(&self) -> usize {
         let partitions = self.topics().flat_map(|it| &it.partitions);
@@ -356,13 +361,15 @@ impl MetadataImage {
                 let topic = self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
                 self.remote.remove_topic(&topic);
                 if self.level() >= ClusterLevel::SafeDefaults {
-                    Arc::make_mut(&mut self.deleted_topics).add(id);
+                    Arc::make_mut(&mut self.deleted_topics).add(id, &topic.name);
                 }
                 Ok(())
             }
-            MetadataRecord::DeletedTopicsSet(ids) => {
+            MetadataRecord::DeletedTopicsSet(topics) => {
                 let deleted = Arc::make_mut(&mut self.deleted_topics);
-                ids.iter().for_each(|id| deleted.add(topic_id_from(*id)));
+                for (id, name_checksum) in topics {
+                    deleted.add_stored(topic_id_from(*id), *name_checksum);
+                }
                 Ok(())
             }
             MetadataRecord::GrowthSet { topic_id, growth } => {

@@ -100,9 +100,9 @@ pub enum MetadataRecord {
     StoreIdentitySet(Box<StoreIdentity>),
     /// The shards of one broker's replicas. Only a snapshot has this record. Since layout version 9.
     ShardsSet(Box<ShardsRecord>),
-    /// The ids of the topics that were deleted last, oldest first. Only a snapshot has this record.
-    /// Since layout version 10.
-    DeletedTopicsSet(Vec<u128>),
+    /// The id and the name's checksum of the topics that were deleted last, oldest first. Only a
+    /// snapshot has this record. Since layout version 10.
+    DeletedTopicsSet(Vec<(u128, u32)>),
     /// Sets [`crate::Topic::growth`]. Since layout version 10.
     GrowthSet {
         topic_id: u128,

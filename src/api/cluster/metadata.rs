@@ -235,6 +235,7 @@ async fn create_missing(
             CreateTopicError::Exists(_) | CreateTopicError::NotStored(NotStored::Unconfirmed) => {
                 Some(ResponseError::LeaderNotAvailable)
             }
+            CreateTopicError::CoordinatorAway { .. } => Some(ResponseError::LeaderNotAvailable),
             error => Some(error_code::of_create_topic(&error)),
         },
     };

@@ -27,6 +27,7 @@ pub(super) fn plan(
     }
     let mut placement = Placement::of(image);
     let mut dotted = DottedNames::default();
+    let away = absent_coordinator(image);
     let mut plan_one = |topic: &NewTopic| {
         let name = TopicName::new(&topic.name)?;
         if named[topic.name.as_str()] > 1 {
@@ -34,6 +35,10 @@ pub(super) fn plan(
         }
         if image.topic(name.as_str()).is_some() {
             return Err(CreateTopicError::Exists(topic.name.clone()));
+        }
+        if let Some(node) = away.filter(|_| image.may_have_deleted(&name)) {
+            let name = topic.name.clone();
+            return Err(CreateTopicError::CoordinatorAway { name, node });
         }
         if name.as_str() == CLUSTER_METADATA_TOPIC {
             return Err(CreateTopicError::ClusterMetadata);
@@ -75,6 +80,16 @@ pub(super) fn plan(
         })
     };
     topics.iter().map(&mut plan_one).collect()
+}
+
+/// A fenced broker that may still coordinate groups, because no other has replaced it. It may have
+/// missed a deletion, and would then store a commit for the new topic under the old topic's id.
+fn absent_coordinator(image: &MetadataImage) -> Option<NodeId> {
+    let serves = |node: NodeId| image.nodes().serves(node);
+    (image.topic(OFFSETS_TOPIC)?.partitions.iter())
+        .filter(|state| !state.leader.is_some_and(serves))
+        .flat_map(|state| state.replicas.iter().copied())
+        .find(|node| !serves(*node))
 }
 
 /// Generates a random topic id as Kafka does. Its base64 form never starts with `-`, which a command line would parse as an option.

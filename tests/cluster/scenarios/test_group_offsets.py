@@ -64,7 +64,7 @@ def test_an_offset_of_a_recreated_topic_survives_a_move_to_a_broker_that_is_crea
             assignments = array(int32(index) + array(map(int32, others)) for index in range(LARGE_PARTITION_COUNT))
             large = string("large") + int32(-1) + int16(-1) + assignments + array([])
             assert wire.ask(CREATE_TOPICS, 2, array([large]) + int32(30_000) + b"\0").content.endswith(int16(NONE) + string(None))
-            assert wire.ask(DELETE_TOPICS, 1, array([string("x")]) + int32(30_000)).content.endswith(int16(NONE))
+            delete(wire, "x")
         Replicated(cluster, "x", replicas=[coordinator])
         assert committed(cluster, [coordinator], "g", "x") == -1
         commit(cluster, coordinator, "g", "x", 42)
@@ -88,15 +88,52 @@ def test_a_coordinator_that_missed_a_deletion_loses_no_commit_for_the_recreated_
         with Wire(cluster.clients[coordinator]) as committing, Wire(cluster.clients[others[0]]) as admin:
             cluster.freeze(coordinator)
             try:
-                assert admin.ask(DELETE_TOPICS, 1, array([string("x")]) + int32(30_000)).content.endswith(int16(NONE))
-                topic = string("x") + int32(-1) + int16(-1) + array([int32(0) + array(map(int32, others))]) + array([])
-                assert admin.ask(CREATE_TOPICS, 2, array([topic]) + int32(30_000) + b"\0").content.endswith(int16(NONE) + string(None))
+                delete(admin, "x")
+                assert create(admin, "x", others) == NONE
                 group_wire.send_commit(committing, "g", {"x": [(0, 42, -1, "")]})
             finally:
                 os.kill(cluster.pids[coordinator], signal.SIGCONT)
             is_acknowledged = group_wire.receive_commit(committing) == {("x", 0): NONE}
 
-        # Once a commit for a later topic is acknowledged, the coordinator has applied the deletion.
+        # Once a commit for a later topic is acknowledged, the coordinator has applied the deletion. The thawed broker's metadata
+        # may still name itself, so every broker is tried.
         Replicated(cluster, "later", replicas=others)
-        commit(cluster, await_coordinator(cluster), "g", "later", 0)
-        assert committed(cluster, list(cluster.clients), "g", "x") in ({42} if is_acknowledged else {42, -1})
+
+        def commits_later(node):
+            with Wire(cluster.clients[node]) as wire:
+                return group_wire.commit(wire, "g", {"later": [(0, 0, -1, "")]})["later", 0] == NONE
+
+        current = until("a coordinator takes a commit", lambda: list(filter(commits_later, cluster.clients)))
+        assert committed(cluster, current, "g", "x") in ({42} if is_acknowledged else {42, -1})
+
+
+def test_a_name_is_not_reused_while_a_fenced_coordinator_has_no_successor(binary, folder):
+    with LocalCluster(binary, folder, 2, [SETTINGS[0], "offsets.topic.replication.factor=1"], controllers=1) as cluster:
+        with Wire(cluster.clients[1]) as wire:
+            until("a coordinator is found", lambda: group_wire.find_coordinator(wire, "g")[0] == NONE)
+        coordinator = offsets_leader(cluster, 1)
+        (other,) = set(cluster.clients) - {coordinator}
+        Replicated(cluster, "x", replicas=[other])
+        commit(cluster, coordinator, "g", "x", 7)
+
+        with Wire(cluster.clients[other]) as admin:
+            cluster.freeze(coordinator)
+            try:
+                delete(admin, "x")
+                assert create(admin, "x", [other]) == COORDINATOR_NOT_AVAILABLE
+                assert create(admin, "new", [other]) == NONE
+            finally:
+                os.kill(cluster.pids[coordinator], signal.SIGCONT)
+            until("the name is free again", lambda: create(admin, "x", [other]) == NONE)
+        assert committed(cluster, [coordinator], "g", "x") == -1
+
+
+def delete(admin, topic):
+    assert admin.ask(DELETE_TOPICS, 1, array([string(topic)]) + int32(30_000)).content.endswith(int16(NONE))
+
+
+def create(admin, topic, replicas):
+    """Returns the error code."""
+    wanted = string(topic) + int32(-1) + int16(-1) + array([int32(0) + array(map(int32, replicas))]) + array([])
+    content = admin.ask(CREATE_TOPICS, 2, array([wanted]) + int32(30_000) + b"\0").content
+    return int.from_bytes(content.partition(string(topic))[2][:2], "big", signed=True)

@@ -215,10 +215,6 @@ impl Recreation {
             return None;
         }
         let found = self.place.fetch(&mut connection).await?;
-        // A known fault: a fenced coordinator that no replica can replace still serves its groups,
-        // and may not have applied the deletion. docs/guarantees.md names it.
-        let image = self.load.image();
-        image.topic("__consumer_offsets")?.partitions[0].leader?;
         assert!(
             found == NO_OFFSET || self.unanswered.contains(&found),
             "a new topic has the offset {found} of a deleted one"

@@ -185,6 +185,14 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
         771_200_416,
         "an interrupted creation left an empty directory on another disk",
     ),
+    (
+        5,
+        "a fenced coordinator returned a deleted topic's offset for its successor",
+    ),
+    (
+        119_090_009,
+        "no operator accepted the loss that the last in-sync replica had noticed",
+    ),
 ];
 
 /// Like `ONCE_FAILED`, for `--transactions`.

@@ -1,9 +1,9 @@
 //! Remembers the cluster views of all nodes, and checks each new view against them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use corelog_base::model::{NodeId, TopicPartition};
+use corelog_base::model::{LeaderEpoch, NodeId, TopicPartition};
 use corelog_controller::ClusterView;
 use corelog_metadata::{
     BrokerFault, ClusterLevel, DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition,
@@ -17,7 +17,12 @@ pub struct Watcher {
     images: BTreeMap<ImageVersion, Arc<MetadataImage>>,
     /// The latest view of each directory, kept across restarts.
     last_views: BTreeMap<DirectoryId, Arc<ClusterView>>,
+    accepted_losses: AcceptedLosses,
 }
+
+/// The partitions for which an operator has asked for an unclean election, each with its leader
+/// epoch at that time.
+type AcceptedLosses = BTreeSet<(TopicPartition, LeaderEpoch)>;
 
 impl Watcher {
     pub fn term_count(&self) -> u64 {
@@ -27,6 +32,11 @@ impl Watcher {
     /// Forgets a directory's last view, because the scenario has restored an older snapshot of it.
     pub fn forget(&mut self, directory: DirectoryId) {
         self.last_views.remove(&directory);
+    }
+
+    /// Allows the one election that ends `epoch` to be unclean.
+    pub fn allow_unclean_election(&mut self, id: TopicPartition, epoch: LeaderEpoch) {
+        self.accepted_losses.insert((id, epoch));
     }
 
     pub fn see(&mut self, view: &Arc<ClusterView>) -> Result<(), String> {
@@ -74,16 +84,20 @@ impl Watcher {
             .next_back()
             .map_or(Ok(()), |(_, before)| {
                 check_level(before, &view.image)?;
-                check_leaders(before, &view.image)
+                check_leaders(before, &view.image, &self.accepted_losses)
             })
     }
 }
 
 /// A leader epoch belongs to one incarnation of one unfenced broker. Only a single replica on a hung disk keeps a fenced leader.
-fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), String> {
+fn check_leaders(
+    before: &MetadataImage,
+    after: &MetadataImage,
+    accepted: &AcceptedLosses,
+) -> Result<(), String> {
     for (id, partition) in after.topics().flat_map(|it| it.partitions_from(0)) {
         if partition.is_replicated() {
-            check_copies(id, partition, [before, after]).map_err(|rule| {
+            check_copies(id, partition, [before, after], accepted).map_err(|rule| {
                 format!(
                     "{rule}: {id} is {partition:?} after {:?}",
                     before.partition(id)
@@ -123,6 +137,7 @@ fn check_copies(
     id: TopicPartition,
     is: &Partition,
     [before, after]: [&MetadataImage; 2],
+    accepted: &AcceptedLosses,
 ) -> Result<(), &'static str> {
     let was = before.partition(id).unwrap_or(is);
     let has_just_lost = |node| {
@@ -146,10 +161,11 @@ fn check_copies(
                 || is.unclean_election_epoch() == Some(is.leader_epoch))
     };
     let is_allowed_unclean_election = is.unclean_election_epoch() == Some(is.leader_epoch)
-        && after
-            .topic_by_id(id.topic)
-            .and_then(|topic| topic.overrides.get("unclean.leader.election.enable"))
-            .is_some_and(|value| value == "true");
+        && (accepted.contains(&(id, was.leader_epoch))
+            || after
+                .topic_by_id(id.topic)
+                .and_then(|topic| topic.overrides.get("unclean.leader.election.enable"))
+                .is_some_and(|value| value == "true"));
     // An only replica does not maintain the bounds, so a partition that has been one may start anew.
     let keeps_bounds = before.level() >= ClusterLevel::RisingBounds && was.history == is.history;
     let rules = [

@@ -1,6 +1,8 @@
 //! An only replica loses its journal files after a kill. The partition must accept no
 //! record until an operator has accepted the loss, however often its broker restarts.
 
+use std::rc::Rc;
+
 use corelog_base::record::encode::BatchBuilder;
 use corelog_io::clock::Clock;
 use corelog_io::planted::Planted;
@@ -11,7 +13,7 @@ use rand::RngExt;
 use super::{Scenario, side_topic};
 use crate::admin::topic_name;
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
-use crate::copies::load::think;
+use crate::copies::load::{Load, think};
 use crate::disk_set::replica_path;
 
 const TOPIC: &str = "lost-journal";
@@ -72,25 +74,26 @@ impl Scenario {
                 "a log that has lost its journal continues unasked"
             );
         }
-        let elected = self.spawn(|load| async move {
-            let request = ElectLeadersRequest::default()
-                .with_election_type(UNCLEAN)
-                .with_topic_partitions(Some(vec![
-                    TopicPartitions::default()
-                        .with_topic(topic_name(TOPIC))
-                        .with_partitions(vec![0]),
-                ]));
-            while (load.image().topic(TOPIC))
-                .is_some_and(|topic| topic.partitions[0].leader.is_none())
-            {
-                load.any_broker().ask(2, &request).await;
-                think(200).await;
-            }
-        });
+        let elected = self.spawn(|load| accept_loss(load, TOPIC.to_owned()));
         self.stage
             .expect("an accepted loss ends the wait", RECOVERS_WITHIN_MS, |_| {
                 elected.is_finished() && appended.is_finished()
             })
+    }
+}
+
+/// Does what an operator does for a partition that waits: asks for an unclean election.
+pub(super) async fn accept_loss(load: Rc<Load>, topic: String) {
+    let request = ElectLeadersRequest::default()
+        .with_election_type(UNCLEAN)
+        .with_topic_partitions(Some(vec![
+            TopicPartitions::default()
+                .with_topic(topic_name(&topic))
+                .with_partitions(vec![0]),
+        ]));
+    while (load.image().topic(&topic)).is_some_and(|topic| topic.partitions[0].leader.is_none()) {
+        load.any_broker().ask(2, &request).await;
+        think(200).await;
     }
 }
 

@@ -10,10 +10,13 @@ use rand::seq::SliceRandom;
 
 use super::Scenario;
 use super::journal_faults::{BLOCK_BYTES_MIN, ack_buffer_or_not, ring_of_kept};
+use super::lost_journals::accept_loss;
 use crate::committed::SYNCED_AFTER;
 use crate::copies::disks;
 use crate::copies::journal::RingKind;
 use crate::copies::load::Topic;
+
+const LOSS_REPORTED_WITHIN_MS: u64 = 3_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Damage {
@@ -65,7 +68,27 @@ impl Scenario {
             self.stage.run_for(time_ms)?;
             self.stage.start(node.0 as usize);
         }
+        if is_killed_last && may_ack_alone {
+            self.accept_noticed_losses()?;
+        }
         self.heal()
+    }
+
+    /// A last in-sync replica that notices its loss leaves no replica for a clean election.
+    fn accept_noticed_losses(&mut self) -> Option<()> {
+        self.stage.run_for(LOSS_REPORTED_WITHIN_MS)?;
+        let (image, mut elections) = (self.load.image(), Vec::new());
+        for topic in image.topics() {
+            let (id, state) = topic.partitions_from(0).next()?;
+            if state.leader.is_none() && state.elr.is_empty() && state.last_known.is_empty() {
+                self.stage
+                    .watcher
+                    .allow_unclean_election(id, state.leader_epoch);
+                let name = topic.name.to_string();
+                elections.push(self.spawn(move |load| accept_loss(load, name)));
+            }
+        }
+        self.finish("an accepted loss ends the wait", elections)
     }
 
     fn damage_disk(&mut self, at: usize, damage: Damage) {

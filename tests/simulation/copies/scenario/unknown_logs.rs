@@ -8,7 +8,7 @@ use corelog_io::simulation::Files;
 use corelog_storage::directory::partition_metadata::PARTITION_METADATA_FILE;
 
 use super::{Scenario, numbered_log};
-use crate::disk_set::replica_path;
+use crate::disk_set::{LOG_DIRS, replica_path};
 
 const TOPIC: &str = "doomed";
 const PRODUCER: ProducerId = ProducerId(1 << 48);
@@ -29,20 +29,20 @@ impl Scenario {
         let at = self.load.image().topic(TOPIC)?.partitions[0].replicas[0].0 as usize;
         let host = self.stage.machines[at].host;
         self.stage.kill(at);
-        let log_dir = self.stage.world.with_files(host, |mut files| {
+        self.stage.world.with_files(host, |mut files| {
             let log_dir = replica_path(&files, "doomed-0").parent()?.to_owned();
             add_unknown_log(&mut files, &log_dir.join("unknown-0"));
-            Some(log_dir)
+            Some(())
         })?;
         // This restarts the broker, whose own metadata log still has the topic.
         self.delete_side_topic(TOPIC)?;
         self.heal()?;
         self.stage.run_for(DELETION_MS)?;
         let (deleted, kept) = self.stage.world.with_files(host, |files| {
-            let unknown = named(&files, &log_dir, "unknown-0");
+            let unknown = named(&files, "unknown-0");
             let read = |path: &PathBuf| files.read_all(&path.join(SEGMENT));
             let kept: Vec<_> = unknown.iter().filter_map(read).collect();
-            (named(&files, &log_dir, "doomed-0"), kept)
+            (named(&files, "doomed-0"), kept)
         });
         if !deleted.is_empty() {
             (self.stage.world).fail(format!("a deleted topic has left {deleted:?}"));
@@ -64,9 +64,9 @@ fn add_unknown_log(files: &mut Files<'_>, directory: &Path) {
     }
 }
 
-/// The directories that have this name, with any suffix.
-fn named(files: &Files<'_>, log_dir: &Path, name: &str) -> Vec<PathBuf> {
-    let mut paths = files.list(log_dir);
+/// The directories that have this name, with any suffix. A restart may have swapped the mounts.
+fn named(files: &Files<'_>, name: &str) -> Vec<PathBuf> {
+    let mut paths = Vec::from_iter(LOG_DIRS.iter().flat_map(|dir| files.list(Path::new(dir))));
     paths.retain(|path| {
         let file_name = path.file_name().unwrap_or_default();
         file_name.to_string_lossy().starts_with(name)

@@ -23,6 +23,7 @@ use super::response_shapes::supported_api;
 use super::security::{Security, SecurityFailure};
 use super::wait::{POLL_INTERVAL, Wait};
 pub use nonblocking::NonblockingConnection;
+use securing::is_throttled;
 use socket::{connect, drain, fill};
 use stream::Stream;
 pub use versions::SupportedVersions;
@@ -33,6 +34,10 @@ const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// The most structs, strings and unknown tagged fields that the client decodes in one response. This is enough for a million partitions.
 const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
+
+/// The first and the longest pause after a broker has throttled a login.
+const THROTTLED_BACKOFF_MIN: Duration = Duration::from_millis(100);
+const THROTTLED_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// The client id and the timeouts.
 #[derive(Clone, Copy, Debug)]
@@ -91,7 +96,34 @@ impl Connection {
         Self::open_supervised(address, options, security, &Wait::default())
     }
 
+    /// Backs off and tries again while the broker throttles logins, for at most the response
+    /// timeout.
     pub(super) fn open_supervised(
+        address: &str,
+        options: &ClientOptions,
+        security: &Security,
+        wait: &Wait,
+    ) -> Result<Self, ClientError> {
+        let began = Instant::now();
+        let mut backoff = THROTTLED_BACKOFF_MIN;
+        let mut opened = Self::open_once(address, options, security, wait);
+        while let Err(error) = &opened
+            && is_throttled(error)
+            && began.elapsed() < options.response_timeout
+            // The jitter spreads the connections that were refused together.
+            && wait.back_off(error, backoff.mul_f64(rand::random_range(0.5..1.0)))
+        {
+            backoff = (backoff * 2).min(THROTTLED_BACKOFF_MAX);
+            match Self::open_once(address, options, security, wait) {
+                // The time limit cut this attempt short, so the earlier error has the cause.
+                Err(error) if error.is_outage() && wait.is_over() => break,
+                again => opened = again,
+            }
+        }
+        opened
+    }
+
+    fn open_once(
         address: &str,
         options: &ClientOptions,
         security: &Security,
@@ -349,7 +381,7 @@ impl Connection {
     /// Numbers the next request. A login that is due comes first.
     fn next_header(&mut self, api: ApiKey, version: i16) -> Result<RequestHeader, ClientError> {
         if self.is_login_due() {
-            self.log_in()?;
+            self.renew_login()?;
         }
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);

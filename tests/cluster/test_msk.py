@@ -1,5 +1,6 @@
 """The IAM login of Amazon MSK, against mocks that verify signatures. No process here has AWS's own endpoints."""
 
+import itertools
 import json
 import os
 import subprocess
@@ -106,6 +107,46 @@ def test_each_source_of_credentials_logs_in_as_its_principal(binary, folder, acc
         has(said, cause)
         assert "s3cr3t" not in said
     assert account.msk.faults == ["wrong signature"]
+
+
+def benchmark_passes(binary, account, seconds, variables):
+    load = "--rate 50msg/s --partitions 1 --producers 1 --consumers 1 --warmup 0s --baseline-seconds 0s --read-duration 0s"
+    flags = [*load.split(), "--duration", f"{seconds}s", "--command-config", account.properties(), "--out", account.folder / "run"]
+    has(run(*account.command(f"{binary}-perf", "run", *flags, variables=variables)), "Audit: passed")
+
+
+def test_a_login_above_the_connection_rate_is_repeated(binary, account):
+    account.msk.throttled = itertools.cycle([True, False])
+    benchmark_passes(binary, account, 1, USER_KEYS)
+    account.msk.throttled = itertools.chain([True] * 3, itertools.repeat(False))
+    run(*account.command(binary, "topic", "list", "--command-config", account.properties(), variables=USER_KEYS))
+    assert set(account.msk.faults) == {"too many connects"}
+
+
+def test_a_connection_rate_that_stays_too_high_ends_a_command_with_that_cause(binary, account):
+    account.msk.throttled = itertools.repeat(True)
+    command = account.command(binary, "topic", "list", "--timeout", "5s", "--command-config", account.properties(), variables=USER_KEYS)
+    has(run(*command, code=1), "Too many connects")
+
+
+def test_a_renewal_as_another_principal_moves_to_a_new_connection(binary, folder, account):
+    account.aws.lifetime_s, account.aws.grace_s = 2, 600
+    pod = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{account.aws.url}/pod-identity"}
+    benchmark_passes(binary, account, 4, pod)
+    (folder / "line").write_text("first\n")
+    flags = ["--command-config", account.properties()]
+    produce = account.command(binary, "produce", "orders", "--create", "-f", folder / "line", *flags, variables=USER_KEYS)
+    run(*produce)
+    account.msk.faults.clear()
+    consume = account.command(binary, "consume", "orders", "--from", "earliest", "-n", "2", *flags, variables=pod)
+    with subprocess.Popen(consume, stdout=subprocess.PIPE, text=True) as consumer:
+        try:
+            until("a renewal is refused", lambda: account.msk.faults)
+            run(*produce)
+            assert consumer.communicate()[0] == "first\nfirst\n" and consumer.returncode == 0
+        finally:
+            consumer.kill()
+    assert set(account.msk.faults) == {"the principal changed"}
 
 
 @pytest.mark.long

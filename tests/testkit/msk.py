@@ -6,6 +6,7 @@ import datetime
 import hashlib
 import hmac
 import http.server
+import itertools
 import json
 import re
 import socket
@@ -47,6 +48,8 @@ class Aws(http.server.ThreadingHTTPServer):
         self.url, self.lifetime_s = f"http://{HOST}:{self.server_port}", lifetime_s
         self.sessions = {}
         self.failures_left = 0
+        # Credentials are accepted for this long after their expiry.
+        self.grace_s = 0
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def __exit__(self, *_):
@@ -82,7 +85,7 @@ class Aws(http.server.ThreadingHTTPServer):
         if key_id.startswith("AKIA"):
             return key_id, time.time() + 3600
         require(token == f"to/ken+{key_id}==", "wrong session token")
-        require(time.time() < self.sessions[key_id][1], "expired")
+        require(time.time() < self.sessions[key_id][1] + self.grace_s, "expired")
         return self.sessions[key_id]
 
     def verify_presigned(self, host, fields):
@@ -108,6 +111,9 @@ class AwsRequest(http.server.BaseHTTPRequestHandler):
         roles = "/latest/meta-data/iam/security-credentials/"
         if self.path == "/task" or (self.path == "/pod" and self.headers["Authorization"] == CONTAINER_TOKEN):
             self.respond(200, json.dumps(self.server.issue(self.path[1:], "Token")))
+        elif self.path == "/pod-identity":
+            # EKS Pod Identity gives each set of credentials a new session name, which is part of the principal.
+            self.respond(200, json.dumps(self.server.issue(f"pod {len(self.server.sessions)}", "Token")))
         elif self.headers["X-aws-ec2-metadata-token"] != INSTANCE_TOKEN:
             self.respond(401)
         elif self.path == f"{roles}node":
@@ -149,7 +155,7 @@ class AwsRequest(http.server.BaseHTTPRequestHandler):
 class Msk(socketserver.ThreadingTCPServer):
     """A SASL_SSL listener in front of a broker's PLAINTEXT listener. The broker must advertise `address`.
 
-    A session ends with its credentials. As in Kafka, a later request then closes the connection.
+    A session ends with its credentials. As in Kafka, a later request then closes the connection, and so does a refused login.
     """
 
     daemon_threads = True
@@ -161,6 +167,8 @@ class Msk(socketserver.ThreadingTCPServer):
         self.tls.load_cert_chain(identity.certificate, identity.key)
         # `logins` has the principal and the names of the fields of each login. `renewals` has the client id of each re-authentication.
         self.logins, self.renewals, self.faults = [], [], []
+        # Says for each login whether it exceeds the broker's connection rate.
+        self.throttled = itertools.repeat(False)
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def __exit__(self, *_):
@@ -203,7 +211,7 @@ def compact(content):
 
 
 class MskConnection(socketserver.BaseRequestHandler):
-    mechanism, principal, expiry_s = None, None, 0
+    mechanism, principal, expiry_s, is_refused = None, None, 0, False
 
     def handle(self):
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -214,7 +222,7 @@ class MskConnection(socketserver.BaseRequestHandler):
             client.makefile("rb") as requests,
             broker.makefile("rb") as responses,
         ):
-            while True:
+            while not self.is_refused:
                 request = read_frame(requests)
                 api, version, _, id_bytes = struct.unpack_from(">hhih", request)
                 client_id, body = request[10 : 10 + id_bytes].decode(), request[10 + id_bytes :]
@@ -235,13 +243,20 @@ class MskConnection(socketserver.BaseRequestHandler):
     def authenticate(self, client_id, body):
         # No tagged fields, a length of two bytes, the message, and no tagged fields.
         message = body[3:-1]
+        if next(self.server.throttled):
+            return self.refuse("too many connects", "[c4c1210b]: Too many connects")
         try:
             principal, self.expiry_s, response = self.server.log_in(self.mechanism, message)
-            require(self.principal in (None, principal), "the principal changed")
         except Refused as refusal:
-            self.server.faults.append(str(refusal))
-            return struct.pack(">bh", 0, SASL_AUTHENTICATION_FAILED) + compact(b"Access denied") + compact(b"") + bytes(9)
+            return self.refuse(str(refusal), "Access denied")
+        if self.principal not in (None, principal):
+            return self.refuse("the principal changed", "Cannot change principals during re-authentication from IAM.a: IAM.b")
         if self.principal:
             self.server.renewals.append(client_id)
         self.principal = principal
         return bytes(4) + compact(response) + struct.pack(">qb", max(1, int((self.expiry_s - time.time()) * 1000)), 0)
+
+    def refuse(self, fault, message):
+        self.server.faults.append(fault)
+        self.is_refused = True
+        return struct.pack(">bh", 0, SASL_AUTHENTICATION_FAILED) + compact(message.encode()) + compact(b"") + bytes(9)

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::error::{ClientError, ErrorCode};
-use crate::security::SecurityFailure;
+use crate::security::{Exchange, SecurityFailure};
 use corelog_io::tls::explain;
 
 use super::Connection;
@@ -22,6 +22,24 @@ const RENEWAL_SHARE: f64 = 0.85;
 
 /// The first bytes of a TLS alert record, with which a TLS listener answers a Kafka request.
 const TLS_ALERT: [u8; 2] = [21, 3];
+
+/// Amazon MSK refuses a login above its connection rate with this text. The error code is that of
+/// wrong credentials.
+const THROTTLED_TEXT: &str = "Too many connects";
+
+/// Kafka refuses a re-authentication as another principal with this text. EKS Pod Identity causes
+/// that at every renewal, because its session name changes with the credentials.
+const NEW_PRINCIPAL_TEXT: &str = "Cannot change principals";
+
+/// A throttled login is an outage and no `SecurityFailure`, because a retry can succeed.
+pub(super) fn is_throttled(error: &ClientError) -> bool {
+    matches!(error, ClientError::Connect { source, .. } if source.kind() == ErrorKind::ResourceBusy)
+}
+
+fn is_new_principal(error: &ClientError) -> bool {
+    let failure = error.security_failure();
+    matches!(failure, Some(SecurityFailure::Login(reason)) if reason.contains(NEW_PRINCIPAL_TEXT))
+}
 
 impl Connection {
     pub(super) fn shake_hands(&mut self) -> Result<(), ClientError> {
@@ -83,19 +101,43 @@ impl Connection {
         self.login_due_at.is_some_and(|at| Instant::now() >= at)
     }
 
+    /// Re-authenticates. If the broker would accept the login only on a new connection, this
+    /// replaces the socket. No response is lost: all earlier ones arrive before SaslHandshake's.
+    pub(super) fn renew_login(&mut self) -> Result<(), ClientError> {
+        match self.log_in() {
+            Err(error) if is_new_principal(&error) || is_throttled(&error) => {
+                let new = Self::open_supervised(
+                    &self.address,
+                    &self.options,
+                    &self.security,
+                    &self.wait,
+                )?;
+                (self.stream, self.login_due_at) = (new.stream, new.login_due_at);
+                Ok(())
+            }
+            renewed => renewed,
+        }
+    }
+
     /// Logs in, or logs in again. Does nothing without credentials.
     pub(super) fn log_in(&mut self) -> Result<(), ClientError> {
         let Some(login) = self.security.login().cloned() else {
             return Ok(());
         };
         let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
-        let (mut exchange, first) = login
+        let (exchange, first) = login
             .start(host.trim_matches(['[', ']']))
             .map_err(|failure| failure.at(&self.address))?;
         self.login_due_at = None;
         self.choose_mechanism(login.mechanism())?;
         // Set aside the buffered responses to the caller's earlier requests, so that the SASL exchange reads only its own responses.
         let early = std::mem::take(&mut self.early_responses);
+        let authenticated = self.authenticate(exchange, first);
+        self.early_responses = early;
+        authenticated
+    }
+
+    fn authenticate(&mut self, mut exchange: Exchange, first: Vec<u8>) -> Result<(), ClientError> {
         let mut next = Some(first);
         let mut lifetime_ms = 0;
         let mut sent_at = Instant::now();
@@ -110,12 +152,18 @@ impl Connection {
                     .error_message
                     .as_deref()
                     .unwrap_or("no reason given");
+                if reason.contains(THROTTLED_TEXT) {
+                    let reason = format!("it limits the rate of logins: {reason}");
+                    return Err(ClientError::Connect {
+                        address: self.address.clone(),
+                        source: io::Error::new(ErrorKind::ResourceBusy, reason),
+                    });
+                }
                 return Err(failed(format!("{code}: {reason}")));
             }
             lifetime_ms = response.session_lifetime_ms;
             next = exchange.step(&response.auth_bytes).map_err(failed)?;
         }
-        self.early_responses = early;
         if let Ok(lifetime_ms @ 1..) = u64::try_from(lifetime_ms) {
             let lifetime = Duration::from_millis(lifetime_ms);
             self.login_due_at = sent_at.checked_add(lifetime.mul_f64(RENEWAL_SHARE));

@@ -33,7 +33,7 @@ pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;
 pub use flags::read_properties;
 pub use http::{HttpClient, HttpError, HttpUrl, UrlError};
-pub(super) use login::Login;
+pub(super) use login::{Exchange, Login};
 use properties::Properties;
 pub use properties::is_security_property;
 pub use unused::{unused_properties, unused_warning};

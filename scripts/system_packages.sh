@@ -13,7 +13,6 @@ libssl-dev               openssl-devel          libopenssl-devel       openssl
 libzstd-dev              libzstd-devel          libzstd-devel          zstd
 mount                    util-linux             util-linux             util-linux
 openjdk-17-jdk-headless  java-17-devel          java-17-openjdk-devel  jdk17-openjdk
-openjdk-21-jdk-headless  java-21-devel          java-21-openjdk-devel  jdk21-openjdk
 openjdk-25-jdk-headless  java-25-devel          java-25-openjdk-devel  jdk25-openjdk
 openssh-client           openssh-clients        openssh-clients        openssh
 procps                   procps-ng              procps                 procps-ng
@@ -121,14 +120,14 @@ need() { # COMMAND DEBIAN_PACKAGE...
     PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null || fail "$1 is still missing after installing ${*:2}"
 }
 
-# Prints the home of a JDK up to that version, and of at least Java 17, which Kafka's jars need. A distribution's default may be an older one beside it.
-find_jdk_up_to() { # VERSION_MAX
+# Prints the home of a JDK in that range of versions. A distribution's default may be another one beside it.
+find_jdk_between() { # VERSION_MIN VERSION_MAX
     local javac home on_path
     # scripts/test puts the link to the last run's JDK first on PATH, where it would hide another choice.
     mapfile -t on_path < <(type -aP javac | sed '\|/\.cache/jdk/bin/javac$|d')
     for javac in "${JAVA_HOME:+$JAVA_HOME/bin/javac}" "${on_path[@]}" "${JVM_DIRECTORY:-/usr/lib}"{,64}/jvm/*/bin/javac; do
         [[ -x $javac && $("$javac" -version 2>&1) =~ javac\ ([0-9]+) ]] || continue
-        ((BASH_REMATCH[1] >= 17 && BASH_REMATCH[1] <= $1)) || continue
+        ((BASH_REMATCH[1] >= $1 && BASH_REMATCH[1] <= $2)) || continue
         # On PATH there may be only a version manager's script.
         home=$("$javac" -J-XshowSettings:properties -version 2>&1 | sed -n 's/^ *java\.home = //p')
         [ -x "$home/bin/java" ] && echo "$home" && return
@@ -136,17 +135,17 @@ find_jdk_up_to() { # VERSION_MAX
     return 1
 }
 
-find_jdk() { find_jdk_up_to 999; }
+find_jdk() { find_jdk_between 25 999; }
 
-# No version is in all distributions, and the default of some is too old.
+# The default of some distributions is too old, and others have only a newer version.
 install_any_jdk() {
     local package
-    for package in openjdk-{25,21,17}-jdk-headless default-jdk-headless; do
+    for package in openjdk-25-jdk-headless default-jdk-headless; do
         try_packages "$package" && find_jdk >/dev/null && return
     done
     [ "$(package_tool)" = pacman ] && install_packages default-jdk-headless && find_jdk >/dev/null
 }
 
 need_jdk() {
-    find_jdk >/dev/null || retry install_any_jdk || fail "no JDK could be installed; install one of Java 17 or later, and set JAVA_HOME"
+    find_jdk >/dev/null || retry install_any_jdk || fail "no JDK could be installed; install one of Java 25 or later, and set JAVA_HOME"
 }

@@ -36,10 +36,9 @@ def shell(folder, tool, installer, script):
 @pytest.mark.parametrize(
     ("tool", "package", "version"),
     [
-        ("dnf", "java-17-devel", "17.0.15"),
         ("dnf", "java-25-devel", "25"),
         ("dnf", "java-devel", "29.0.1"),
-        ("apt-get", "openjdk-21-jdk-headless", "21.0.7"),
+        ("apt-get", "openjdk-25-jdk-headless", "25.0.3"),
         ("zypper", "java-25-openjdk-devel", "25.0.1"),
         ("pacman", "jdk-openjdk", "26"),
     ],
@@ -52,8 +51,8 @@ def test_the_only_jdk_that_a_distribution_offers_is_used_although_the_default_is
     assert (done.returncode, done.stdout) == (0, f"{folder}/lib/jvm/new\n"), done.stderr
 
 
-@pytest.mark.parametrize(("version", "code"), [("1.8.0_452", 1), ("16", 1), ("17", 0), ("27-ea", 0)])
-def test_any_installed_jdk_from_17_on_is_enough(folder, version, code):
+@pytest.mark.parametrize(("version", "code"), [("1.8.0_452", 1), ("21", 1), ("25", 0), ("27-ea", 0)])
+def test_any_installed_jdk_from_25_on_is_enough(folder, version, code):
     make_jdk(folder / "default", version, folder / "default")
     done = shell(folder, "dnf", "false", "need_jdk")
     assert (done.returncode, (folder / "calls").exists(), "set JAVA_HOME" in done.stderr) == (code, bool(code), bool(code))
@@ -62,7 +61,8 @@ def test_any_installed_jdk_from_17_on_is_enough(folder, version, code):
 def test_old_kafka_gets_java_17_although_the_default_is_newer(folder):
     make_jdk(folder / "default", "25.0.1", folder / "default")
     make_jdk(folder / "offered", "17.0.15", folder / "lib/jvm/old")
-    done = shell(folder, "dnf", "false", "find_jdk_up_to 17 || echo none; mv offered lib/jvm/old; find_jdk_up_to 17; find_jdk")
+    script = "find_jdk_between 17 17 || echo none; mv offered lib/jvm/old; find_jdk_between 17 17; find_jdk"
+    done = shell(folder, "dnf", "false", script)
     assert done.stdout.split() == ["none", f"{folder}/lib/jvm/old", f"{folder}/default"], done.stderr
 
 
@@ -76,8 +76,8 @@ def test_pacman_refreshes_only_a_stale_database_and_never_without_the_upgrade(fo
 
 @pytest.mark.parametrize("choice", ["JAVA_HOME=$PWD/new", "PATH=$PWD/new/bin:$PATH"])
 def test_another_jdk_can_be_chosen_after_the_first_run(folder, choice):
-    make_jdk(folder / "default", "17", folder / "default")
-    make_jdk(folder / "new", "25", folder / "new")
+    make_jdk(folder / "default", "25", folder / "default")
+    make_jdk(folder / "new", "26", folder / "new")
     (folder / ".cache").mkdir()
     (folder / ".cache/jdk").symlink_to(folder / "default")
     done = shell(folder, "dnf", "false", f"{choice}; PATH=$PWD/.cache/jdk/bin:$PATH; find_jdk")

@@ -25,8 +25,10 @@ use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
     Acl, ClusterLevel, Loss, MetadataImage, Partition, PartitionRequest, Registration,
-    RequestedChange, SecurityRecord,
+    SecurityRecord,
 };
+use corelog_partition::recovery::standing;
+use corelog_partition::recovery::step::request_at_start;
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, Message};
@@ -301,15 +303,13 @@ async fn withdraw(
             node: from, image, ..
         } = controller.find(|it, now| it.view(now)).await;
         let withdrawal = |&(partition, loss)| {
-            let state = image
-                .partition(partition)
-                .filter(|it| it.is_replicated() && it.counts_on(from, loss))?;
+            let state = image.partition(partition)?;
             Some(PartitionRequest {
                 partition,
                 from,
                 broker_epoch: image.nodes().broker(from)?.epoch,
                 leader_epoch: state.leader_epoch,
-                change: RequestedChange::Withdraw(loss),
+                change: request_at_start(from, loss, state)?,
             })
         };
         let requests: Vec<_> = doubtful.iter().filter_map(withdrawal).collect();
@@ -360,7 +360,7 @@ async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &B
             view.image
                 .topics()
                 .flat_map(|it| &it.partitions)
-                .all(|it| it.leader.is_none() || !it.is_eligible(view.node))
+                .all(|state| standing::is_released(state, view.node))
         };
         let _late = executor::timeout(RELEASE_AWAITED, until(is_released)).await;
         let released = controller.until(|state, now| {
@@ -383,13 +383,13 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
         return false;
     };
     view.image.topics().any(|topic| {
-        let has_enough = |state: &Partition| {
-            config.topic_config(&topic.overrides).is_ok_and(|config| {
-                state.isr.len() >= config.min_in_sync_count(state.replication_factor())
-            })
+        let Ok(config) = config.topic_config(&topic.overrides) else {
+            return false;
         };
-        let mut states = topic.partitions.iter();
-        states.any(|state| state.elr.contains(&view.node) && has_enough(state))
+        topic.partitions.iter().any(|state| {
+            let min_in_sync_count = config.min_in_sync_count(state.replication_factor());
+            standing::awaits_release(state, view.node, min_in_sync_count)
+        })
     })
 }
 

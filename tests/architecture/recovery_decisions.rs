@@ -1,9 +1,9 @@
-//! The shard only observes and executes a replica's recovery. `src/partition/recovery/` decides.
+//! The shard and the broker only observe and execute a replica's recovery. `src/partition/recovery/` decides.
 
 use super::rules::{Source, Violation};
 use super::scanner::{Token, tokens};
 
-/// What the metadata says about elections and bounds. No file of the shard reads it.
+/// What the metadata says about elections and bounds. No file of theirs reads it.
 const ELECTION_STATE: &[&str] = &[
     "awaited_replicas",
     "can_do_without",
@@ -49,7 +49,10 @@ const RESERVED: &[(&str, &[&str])] = &[
 const TRUNCATOR: &str = "src/shard/lifecycle/truncator";
 
 pub fn recovery_decisions(source: Source<'_>) -> Vec<Violation> {
-    if !source.path.starts_with("src/shard/") || source.path == "src/shard/test_shard.rs" {
+    let is_checked = ["src/shard/", "src/broker/"]
+        .iter()
+        .any(|folder| source.path.starts_with(folder));
+    if !is_checked || source.path == "src/shard/test_shard.rs" {
         return Vec::new();
     }
     let mut violations = Vec::new();
@@ -93,5 +96,6 @@ fn a_decision_in_the_shard_is_found() {
         count("src/shard/lifecycle/truncator.rs", "Removed::Discard"),
         0
     );
+    assert_eq!(count("src/broker/node_lifecycle.rs", "state.elr"), 1);
     assert_eq!(count("src/partition/recovery/step.rs", "state.elr"), 0);
 }

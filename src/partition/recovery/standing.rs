@@ -20,6 +20,16 @@ pub fn has_eligible_peer(state: &Partition, me: NodeId) -> bool {
     others.any(|node| state.is_eligible(*node))
 }
 
+/// Whether the partition continues without the replica on `node`, which no election would choose.
+pub fn is_released(state: &Partition, node: NodeId) -> bool {
+    state.leader.is_none() || !state.is_eligible(node)
+}
+
+/// Whether the replica on `node` is eligible only until the leader notices that its ISR suffices.
+pub fn awaits_release(state: &Partition, node: NodeId, min_in_sync_count: usize) -> bool {
+    state.elr.contains(&node) && state.isr.len() >= min_in_sync_count
+}
+
 /// Whether the partition has a leader that is not read-only.
 pub fn has_writable_leader(state: &Partition) -> bool {
     state.leader.is_some() && !state.has_unverified_leader()

@@ -13,6 +13,9 @@
 //!
 //! A replica that is damaged or cannot write asks to withdraw instead, if another replica can lead.
 //! That is so in every row, except while the controller compares logs: its log may be the longer one.
+//! A leader sends that request only once it has begun to transfer its leadership.
+//!
+//! A replica that is not open has no role: see `request_at_start` and `request_of_closed`.
 
 use std::time::Duration;
 
@@ -24,7 +27,8 @@ use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_metadata::lowered_bounds::may_be_lowered;
 use corelog_metadata::{
-    LogEnd, Loss, RemotePointer, RequestedChange, ends_below_bounds, is_too_short_to_lead,
+    LogEnd, Loss, Partition, RemotePointer, RequestedChange, ends_below_bounds,
+    is_too_short_to_lead,
 };
 use corelog_peer::replication_message::Span;
 
@@ -121,6 +125,12 @@ pub fn next_step(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) ->
         },
         request: request.filter(|_| state.is_replicated()),
     }
+}
+
+/// The request of a starting broker, which is still fenced, for a replica that may have lost as
+/// much as `loss` says. The broker serves only once no replica has a request left.
+pub fn request_at_start(me: NodeId, loss: Loss, state: &Partition) -> Option<RequestedChange> {
+    (state.is_replicated() && state.counts_on(me, loss)).then_some(RequestedChange::Withdraw(loss))
 }
 
 /// The request of a replica that is not open, and may have lost as much as `loss` says.

@@ -1,5 +1,6 @@
 //! Tests that every command that takes a report accepts every kind of report, both as a file and as a directory.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
@@ -92,6 +93,23 @@ fn commits_report(directory: &Path) -> PathBuf {
     });
     write_json(&report, &path).unwrap();
     path
+}
+
+#[test]
+fn size_needs_the_json_of_a_report_and_finds_it_in_the_archive() {
+    let results = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../results")).unwrap();
+    let packed = results
+        .map(|entry| entry.unwrap().path())
+        .find(|path| path.to_str().unwrap().ends_with("-quickstart"))
+        .unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let alone = directory.path();
+    fs::copy(packed.join("report.txt"), alone.join("report.txt")).unwrap();
+    for name in ["", "report.txt"] {
+        assert!(size(&packed.join(name)).unwrap().contains("You need"));
+        let error = size(&alone.join(name)).unwrap_err();
+        assert!(error.contains("report.json is missing"), "{error}");
+    }
 }
 
 #[test]

@@ -35,7 +35,6 @@ mod run_report;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod text_report;
 mod tiering_flags;
 mod unit_cost_report;
 

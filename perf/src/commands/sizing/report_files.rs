@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use super::client_cases::ClientCases;
 use super::error::MeasuredError;
+use super::one_broker_report;
 use super::reported::Reported;
-use super::{one_broker_report, text_report};
 use crate::results::collection::one_broker::OneBroker;
 use crate::results::collection::{
     self, COMMITS, Collection, Contender, FULL_LOAD_CASES, REPRODUCE, UNIT_COSTS, UNIT_COSTS_CASE,
@@ -54,11 +54,6 @@ pub fn find(paths: &[PathBuf], case: Option<&str>) -> Result<Found, MeasuredErro
                     return Err(MeasuredError::VersusNotAlone { path: path.clone() });
                 }
                 return of_clients(&clients, case);
-            }
-            if let Some(report) = text_report::read(path) {
-                reports.push(report);
-                warnings.push(text_report::WARNING.to_owned());
-                continue;
             }
         }
         let opened = opened?;

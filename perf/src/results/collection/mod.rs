@@ -25,6 +25,7 @@ pub const REPRODUCE: Schema = first_version("corelog-perf-reproduce");
 const SCHEMAS: [Schema; 5] = [Schema::RUN, UNIT_COSTS, COMMITS, SERIES, REPRODUCE];
 
 const REPORT: &str = "report.json";
+const TEXT: &str = "report.txt";
 
 /// The name of the case (sub-report) that holds the unit costs in a `reproduce` report.
 pub const UNIT_COSTS_CASE: &str = "unit-costs";
@@ -37,6 +38,8 @@ pub enum CollectionError {
     Report(#[from] StoredError),
     #[error("{path}: the directory contains no report of corelog-perf")]
     NoReport { path: PathBuf },
+    #[error("{path}: {TEXT} is not enough, and {REPORT} is missing")]
+    OnlyText { path: PathBuf },
     #[error(
         "{path}: the runs of this report are missing; keep it in the directory that it was written to"
     )]
@@ -103,13 +106,21 @@ impl Collection {
             // Not an error: a benchmark script's directory has a `report.json` in its own format beside the run reports.
             Err(StoredError::Schema { .. }) if path.is_dir() => None,
             Err(StoredError::Io { .. }) if path.is_dir() && !path.join(REPORT).exists() => None,
+            Err(StoredError::Json { path, .. }) if path.ends_with(TEXT) => {
+                return Err(CollectionError::OnlyText { path });
+            }
             Err(error) => return Err(error.into()),
         };
+        let itself = || vec![Case::of("", vec![path.to_owned()])];
         let cases = match &top {
             Some(top) if top.schema() == SERIES => series_cases(top)?,
             Some(top) if top.schema() == REPRODUCE => reproduce_cases(top)?,
-            _ if path.is_dir() => directory_cases(path)?,
-            _ => vec![Case::of("", vec![path.to_owned()])],
+            _ if path.is_dir() => match directory_cases(path)? {
+                // The directory's only report is in its archive.
+                cases if cases.is_empty() && top.is_some() => itself(),
+                cases => cases,
+            },
+            _ => itself(),
         };
         let path = path.to_owned();
         match (cases.is_empty(), &top) {
@@ -119,6 +130,7 @@ impl Collection {
             (true, None) if path.join(REPORT).is_file() => {
                 Err(read(&path).expect_err("it has no report").into())
             }
+            (true, None) if path.join(TEXT).is_file() => Err(CollectionError::OnlyText { path }),
             (true, None) => Err(CollectionError::NoReport { path }),
         }
     }
@@ -171,12 +183,12 @@ fn file_of(path: &Path) -> PathBuf {
     if path.is_dir() || !path.exists() && path.extension().is_none_or(|suffix| suffix != "json") {
         return path.join(REPORT);
     }
-    // A path to a report's HTML or text file means the JSON file beside it.
+    // A path to a report's HTML or text file means the JSON file beside it, or in the archive.
     let json = path.with_extension("json");
     let is_for_readers = path
         .extension()
         .is_some_and(|suffix| suffix == "html" || suffix == "txt");
-    if is_for_readers && json.is_file() {
+    if is_for_readers && (json.is_file() || files::read(&json).is_ok()) {
         json
     } else {
         path.to_owned()

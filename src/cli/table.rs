@@ -2,67 +2,36 @@
 
 use std::fmt;
 
-use unicode_width::UnicodeWidthStr;
+pub(super) use comfy_table::CellAlignment as Align;
+use comfy_table::presets::NOTHING;
 
 use super::escape::printable;
 
-const BETWEEN_COLUMNS: &str = "  ";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Align {
-    /// For text.
-    Left,
-    /// For numbers.
-    Right,
-}
-
-/// A text table. Each column is as wide as its widest cell.
+/// A table without borders, whose cells cannot control the terminal.
 #[derive(Clone, Debug)]
-pub(super) struct Table {
-    columns: Vec<Align>,
-    /// The first row holds the column titles.
-    rows: Vec<Vec<String>>,
-}
+pub(super) struct Table(comfy_table::Table);
 
 impl Table {
     pub(super) fn new(columns: &[(&str, Align)]) -> Self {
-        Self {
-            columns: columns.iter().map(|&(_, align)| align).collect(),
-            rows: vec![columns.iter().map(|&(title, _)| title.to_owned()).collect()],
+        let mut table = comfy_table::Table::new();
+        table.load_style(NOTHING);
+        table.set_header(columns.iter().map(|(title, _)| title));
+        for (column, (_, align)) in table.column_iter_mut().zip(columns) {
+            column.set_padding((0, 2)).set_cell_alignment(*align);
         }
+        Self(table)
     }
 
     /// Adds a row, which must have one cell per column.
     pub(super) fn push<const N: usize>(&mut self, cells: [String; N]) {
-        assert_eq!(N, self.columns.len(), "a cell for each column");
-        self.rows
-            .push(cells.iter().map(|cell| printable(cell)).collect());
+        assert_eq!(N, self.0.column_iter().len(), "a cell for each column");
+        self.0.add_row(cells.map(|cell| printable(&cell)));
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let width_of = |column: usize| {
-            let widths = self.rows.iter().map(|row| row[column].width());
-            widths.max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..self.columns.len()).map(width_of).collect();
-        for (index, row) in self.rows.iter().enumerate() {
-            let mut line = String::new();
-            for ((cell, align), width) in row.iter().zip(&self.columns).zip(&widths) {
-                let padding = " ".repeat(width - cell.width());
-                match align {
-                    Align::Left => line.extend([cell.as_str(), &padding]),
-                    Align::Right => line.extend([padding.as_str(), cell]),
-                }
-                line.push_str(BETWEEN_COLUMNS);
-            }
-            if index > 0 {
-                f.write_str("\n")?;
-            }
-            f.write_str(line.trim_end())?;
-        }
-        Ok(())
+        f.write_str(&self.0.trim_fmt())
     }
 }
 
@@ -80,5 +49,15 @@ NAME      LAG
 日本        1
 orders  12345";
         assert_eq!(table.to_string(), expected);
+    }
+
+    #[test]
+    fn a_row_stays_on_one_line_without_trailing_spaces() {
+        let mut table = Table::new(&[("ID", Align::Right), ("NOTE", Align::Left)]);
+        assert_eq!(table.to_string(), "ID  NOTE");
+        let long = "word ".repeat(100);
+        table.push(["1".to_owned(), format!("{long}\n")]);
+        table.push(["2".to_owned(), String::new()]);
+        assert_eq!(table.to_string(), format!("ID  NOTE\n 1  {long}\\n\n 2"));
     }
 }

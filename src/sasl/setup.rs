@@ -9,7 +9,7 @@ use super::key_source::KeySource;
 use super::mechanism::Mechanism;
 use super::plain::PlainUsers;
 use corelog_base::config::{
-    BrokerConfig, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings, decode_text,
+    BrokerConfig, JAAS_FILE, Latin1, MechanismSettings, OauthSettings, SaslSettings, decode_text,
 };
 use corelog_base::model::{Secret, TlsSettings};
 use corelog_io::download::Download;
@@ -153,7 +153,9 @@ fn login_modules(
         modules.push(module);
     } else if let Some(path) = &settings.jaas_file {
         let in_file = |reason: String| format!("{JAAS_FILE}={}: {reason}", path.display());
-        let text = decode_text(&fs::read(path).map_err(|error| in_file(error.to_string()))?);
+        let text = fs::read(path)
+            .and_then(|bytes| decode_text(&bytes, Latin1::Lines))
+            .map_err(|error| in_file(error.to_string()))?;
         for section in [&format!("{listener}.KafkaServer"), "KafkaServer"] {
             if modules.is_empty() {
                 let parsed = jaas::parse_section(&text, section);

@@ -24,10 +24,11 @@ use super::listener_override::{listener_override, stored_name};
 use super::no_effect_settings::no_effect_setting;
 use super::overrides::Overrides;
 use super::peer_security::plaintext_controller_warning;
-use super::properties::{decode, properties_entries};
+use super::properties::properties_entries;
 use super::providers::ConfigProviders;
 use super::setting::{Setting, ValueType};
 use super::suggestion::is_misspelling;
+use super::text::{Latin1, decode_text};
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 use super::values::Values;
 use crate::model::{SecurityProtocol, without_secret};
@@ -175,7 +176,7 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
             "a properties file may have at most {FILE_BYTES_MAX} bytes"
         )));
     }
-    Ok(decode(&bytes))
+    decode_text(&bytes, Latin1::Lines)
 }
 
 /// The configs, warnings and errors collected so far.

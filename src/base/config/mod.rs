@@ -48,6 +48,7 @@ mod sasl_settings;
 mod setting;
 pub mod share_settings;
 mod suggestion;
+mod text;
 mod throttled_replicas;
 mod tls_settings;
 mod topic;
@@ -83,7 +84,7 @@ pub use load::{LoadError, Loaded, Sources};
 pub use no_effect_settings::{KAFKA_METADATA_LEVEL, no_effect_setting};
 pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
-pub use properties::{decode as decode_text, parse_properties, properties_entries};
+pub use properties::{parse_properties, properties_entries};
 pub use providers::ConfigProviders;
 pub use quota_settings::mutation_burst_time;
 pub use registry_settings::{REGISTRY_TLS_NAME, REGISTRY_TOPIC, RegistryConfig};
@@ -94,6 +95,7 @@ pub use sasl_settings::{
     INITIAL_USERS_FILE, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings,
 };
 pub use setting::{Importance, Scope, Setting, Unit, Update, ValueType};
+pub use text::{Latin1, Utf16, decode_text, split_byte_order_mark};
 pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;

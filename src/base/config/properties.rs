@@ -23,27 +23,6 @@ pub struct PropertiesEntry {
     pub value: String,
 }
 
-/// Decodes a file's bytes. Java reads ISO 8859-1, but most files are saved as UTF-8, so only a line that is not valid UTF-8 is read as
-/// ISO 8859-1. A byte order mark selects UTF-16, which Windows tools write.
-pub fn decode(bytes: &[u8]) -> String {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.as_chunks().0.iter().copied().map(unit);
-        String::from_utf16_lossy(&units.collect::<Vec<_>>())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => bytes
-            .split_inclusive(|byte| matches!(byte, b'\n' | b'\r'))
-            .map(|line| line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line))
-            .map(|line| match std::str::from_utf8(line) {
-                Ok(text) => text.to_owned(),
-                Err(_) => line.iter().copied().map(char::from).collect(),
-            })
-            .collect(),
-    }
-}
-
 /// Returns the entries in file order, or the first error. A repeated name is returned each time, and its last value should win.
 pub fn parse_properties(text: &str) -> Result<Vec<(String, String)>, PropertiesError> {
     properties_entries(text)
@@ -145,6 +124,7 @@ fn code_unit(digits: &str) -> Result<u16, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::{Latin1, decode_text};
 
     fn parsed(text: &str) -> Vec<(String, String)> {
         parse_properties(text).unwrap()
@@ -228,7 +208,8 @@ mod tests {
             utf16(u16::to_be_bytes),
         ];
         for file in files {
-            assert_eq!(parsed(&decode(&file)), entry("a", "caf\u{e9}"), "{file:?}");
+            let text = decode_text(&file, Latin1::Lines).unwrap();
+            assert_eq!(parsed(&text), entry("a", "caf\u{e9}"), "{file:?}");
         }
     }
 

@@ -8,8 +8,8 @@ use super::findings::{Area, Findings, Verdict};
 use super::old_releases::{self, FUTURE_LIMIT};
 use crate::cli::exit::CliError;
 use corelog_base::config::{
-    BROKER_SETTINGS, BrokerConfig, HostName, LoadError, Loaded, ResourceKind, Sources, decode_text,
-    no_effect_setting, parse_properties,
+    BROKER_SETTINGS, BrokerConfig, HostName, Latin1, LoadError, Loaded, ResourceKind, Sources,
+    decode_text, no_effect_setting, parse_properties,
 };
 use corelog_base::model::SecurityProtocol;
 use corelog_client::configs::{ConfigEntry, ConfigSource};
@@ -26,9 +26,10 @@ type Configs = BTreeMap<String, String>;
 
 pub(super) fn check_file(path: &Path, findings: &mut Findings) -> Result<(), CliError> {
     let subject = path.display().to_string();
-    let bytes = fs::read(path)
+    let text = fs::read(path)
+        .and_then(|bytes| decode_text(&bytes, Latin1::Lines))
         .map_err(|error| CliError::Usage(format!("cannot read {subject}: {error}")))?;
-    let configs = parse_properties(&decode_text(&bytes));
+    let configs = parse_properties(&text);
     // Load a regular file again by its path, so that error messages have line numbers. A pipe can be read only once, so use the parsed configs.
     let is_file = path.is_file();
     let configs: Configs = match configs {

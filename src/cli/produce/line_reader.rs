@@ -2,13 +2,11 @@
 
 use std::io::{self, BufRead, Cursor, Read};
 
+use corelog_base::config::{Utf16, split_byte_order_mark};
+
 /// The longest line that `corelog produce` accepts, equal to a broker's default `socket.request.max.bytes`. A longer line fails the
 /// command with an error that gives the line number.
 const PRODUCE_LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
-
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
-const UTF16_LE_BOM: &[u8] = b"\xff\xfe";
-const UTF16_BE_BOM: &[u8] = b"\xfe\xff";
 
 enum Mode {
     Raw,
@@ -16,7 +14,7 @@ enum Mode {
     Undetected,
     /// UTF-8 or any other encoding that extends ASCII. The bytes are not checked.
     Bytes,
-    Utf16(fn([u8; 2]) -> u16),
+    Utf16(Utf16),
     /// The whole input had no line feed and ended in a CR, so CR ends its lines.
     CarriageReturns,
 }
@@ -51,7 +49,7 @@ impl<R: BufRead> LineReader<R> {
             }
             Mode::Raw | Mode::Bytes => read_through(&mut self.source, b'\n')?,
             Mode::CarriageReturns => read_through(&mut self.source, b'\r')?,
-            Mode::Utf16(unit_of) => read_utf16_line(&mut self.source, unit_of)?,
+            Mode::Utf16(utf16) => read_utf16_line(&mut self.source, utf16)?,
         };
         if line.is_empty() {
             return Ok(None);
@@ -66,19 +64,14 @@ impl<R: BufRead> LineReader<R> {
     /// Detects the text encoding and the line ending. Reads no further than the first line feed, so that a line typed on a terminal is sent at once.
     fn detect(&mut self) -> io::Result<()> {
         let (start, rest) = self.source.get_mut();
-        let mut first = read_through(rest, b'\n')?;
-        let bom = [UTF8_BOM, UTF16_LE_BOM, UTF16_BE_BOM]
-            .into_iter()
-            .find(|bom| first.starts_with(bom))
-            .unwrap_or_default();
-        self.mode = match bom {
-            UTF16_LE_BOM => Mode::Utf16(u16::from_le_bytes),
-            UTF16_BE_BOM => Mode::Utf16(u16::from_be_bytes),
-            _ if first.ends_with(b"\r") => Mode::CarriageReturns,
-            _ => Mode::Bytes,
+        let first = read_through(rest, b'\n')?;
+        let (utf16, first) = split_byte_order_mark(&first);
+        self.mode = match utf16 {
+            Some(utf16) => Mode::Utf16(utf16),
+            None if first.ends_with(b"\r") => Mode::CarriageReturns,
+            None => Mode::Bytes,
         };
-        first.drain(..bom.len());
-        *start = Cursor::new(first);
+        *start = Cursor::new(first.to_vec());
         Ok(())
     }
 }
@@ -100,26 +93,19 @@ fn read_through(source: &mut impl BufRead, end: u8) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the line as UTF-8, with its line feed.
-fn read_utf16_line(source: &mut impl BufRead, unit_of: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let invalid = || {
+fn read_utf16_line(source: &mut impl BufRead, utf16: Utf16) -> io::Result<Vec<u8>> {
+    let mut line = Vec::new();
+    while !line.ends_with(&utf16.line_feed()) && !source.fill_buf()?.is_empty() {
+        if line.len() > PRODUCE_LINE_BYTES_MAX {
+            return Err(too_long());
+        }
+        source.take(2).read_to_end(&mut line)?;
+    }
+    utf16.decode(&line).map(String::into_bytes).ok_or_else(|| {
         io::Error::other(
             "the input starts with a UTF-16 byte order mark but is not UTF-16; --raw sends the bytes unchanged",
         )
-    };
-    let mut units = Vec::new();
-    while units.last() != Some(&u16::from(b'\n')) && !source.fill_buf()?.is_empty() {
-        if units.len() * 2 > PRODUCE_LINE_BYTES_MAX {
-            return Err(too_long());
-        }
-        let mut unit = [0; 2];
-        match source.read_exact(&mut unit) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(invalid()),
-            read => read?,
-        }
-        units.push(unit_of(unit));
-    }
-    let line = String::from_utf16(&units).map_err(|_| invalid())?;
-    Ok(line.into_bytes())
+    })
 }
 
 #[cfg(test)]
@@ -157,7 +143,7 @@ mod tests {
     fn bytes_within_a_line_are_kept() {
         let expected: [&[u8]; 2] = [b"a\rb\xe4\r", b"\xef\xbb\xbfc"];
         assert_eq!(lines(b"a\rb\xe4\r\r\n\xef\xbb\xbfc\n").unwrap(), expected);
-        assert!(lines(UTF8_BOM).unwrap().is_empty());
+        assert!(lines("\u{feff}".as_bytes()).unwrap().is_empty());
     }
 
     #[test]

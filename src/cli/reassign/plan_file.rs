@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::cli::exit::CliError;
-use corelog_base::config::decode_text;
+use corelog_base::config::{Latin1, decode_text};
 use corelog_base::model::NodeId;
 use corelog_client::metadata::TopicPartition;
 
@@ -79,7 +79,7 @@ pub(super) fn read(path: &Path) -> Result<Wanted, CliError> {
 
 /// Parses a plan file. Accepts the byte order marks and the UTF-16 that Windows tools write.
 pub(super) fn parse(bytes: impl AsRef<[u8]>) -> Result<Wanted, String> {
-    let text = decode_text(bytes.as_ref());
+    let text = decode_text(bytes.as_ref(), Latin1::Lines).map_err(|error| error.to_string())?;
     if text.trim().is_empty() {
         return Err("it is empty".to_owned());
     }

@@ -14,7 +14,7 @@ use crate::cli::escape::printable;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::registry::{Registry, parse_subject_version, version_path};
 use corelog_base::checked_json;
-use corelog_base::config::decode_text;
+use corelog_base::config::{Latin1, decode_text};
 use corelog_registry::{CallError, Method, path_segment};
 use corelog_schema::Format;
 use corelog_schema::limits::TOTAL_BYTES;
@@ -267,7 +267,7 @@ fn read(path: &Path) -> io::Result<String> {
         .take(TOTAL_BYTES.max as u64 + 1)
         .read_to_end(&mut bytes)?;
     TOTAL_BYTES.check(bytes.len()).map_err(io::Error::other)?;
-    Ok(decode_text(&bytes))
+    decode_text(&bytes, Latin1::Lines)
 }
 
 fn parse_reference(text: &str) -> Result<ReferenceArgument, String> {

@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use clap::Args;
 
-use corelog_base::config::{ConfigProviders, decode_text, parse_properties};
+use corelog_base::config::{ConfigProviders, Latin1, decode_text, parse_properties};
 
 use super::Security;
 use super::error::SecurityConfigError;
@@ -214,9 +214,9 @@ fn text_of(path: &Option<PathBuf>) -> Option<String> {
 }
 
 fn read(path: &Path) -> Result<String, SecurityConfigError> {
-    let bytes = fs::read(path).map_err(|error| SecurityConfigError::File {
+    let text = fs::read(path).and_then(|bytes| decode_text(&bytes, Latin1::Lines));
+    text.map_err(|error| SecurityConfigError::File {
         path: path.to_owned(),
         reason: error.to_string(),
-    })?;
-    Ok(decode_text(&bytes))
+    })
 }

@@ -141,8 +141,13 @@ impl Leadership {
         let is_any_behind = (image.nodes().brokers())
             .any(|broker| !broker.is_fenced && !quorum.has_applied_deletions(broker.directory));
         if is_any_behind && !Planted::CreatedBeforeDeletionIsKnown.is_here() {
+            // A lower level keeps no names of deleted topics.
+            let may_be_reused = |name: &str| {
+                image.level() < ClusterLevel::SafeDefaults || image.may_have_deleted(name)
+            };
             self.proposals.drop_where(|_, proposal| {
-                Change::decode(&proposal.change).is_ok_and(|change| change.creates_topic())
+                Change::decode(&proposal.change)
+                    .is_ok_and(|change| change.created_names().any(may_be_reused))
             });
         }
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {

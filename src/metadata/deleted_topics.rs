@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use super::record::MetadataRecord;
-use corelog_base::model::{TopicId, TopicName};
+use corelog_base::model::TopicId;
 use corelog_io::checksum_frame::checksum;
 
 /// Beyond this many topics, the oldest is forgotten. A directory of that topic is then kept and reported.
@@ -16,7 +16,7 @@ const DELETED_TOPICS_MAX: usize = 10_000;
 pub(super) struct DeletedTopics(VecDeque<(TopicId, u32)>);
 
 impl DeletedTopics {
-    pub fn add(&mut self, topic: TopicId, name: &TopicName) {
+    pub fn add(&mut self, topic: TopicId, name: &str) {
         self.add_stored(topic, checksum_of(name));
     }
 
@@ -32,7 +32,7 @@ impl DeletedTopics {
     }
 
     /// Rarely also true for another name.
-    pub fn may_contain_name(&self, name: &TopicName) -> bool {
+    pub fn may_contain_name(&self, name: &str) -> bool {
         let wanted = checksum_of(name);
         self.0.iter().any(|(_, deleted)| *deleted == wanted)
     }
@@ -51,8 +51,8 @@ impl DeletedTopics {
     }
 }
 
-fn checksum_of(name: &TopicName) -> u32 {
-    checksum(&[name.as_str().as_bytes()])
+fn checksum_of(name: &str) -> u32 {
+    checksum(&[name.as_bytes()])
 }
 
 #[cfg(test)]
@@ -90,7 +90,7 @@ mod tests {
         let image = after_deletions(ClusterLevel::SafeDefaults, count);
         let restored = MetadataImage::from_records(&image.to_records()).unwrap();
         assert_eq!(ids(&restored), Vec::from_iter(3..=count));
-        let was_deleted = |name| restored.may_have_deleted(&TopicName::new(name).unwrap());
+        let was_deleted = |name| restored.may_have_deleted(name);
         assert_eq!(["t", "u"].map(was_deleted), [true, false]);
     }
 

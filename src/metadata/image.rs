@@ -175,7 +175,7 @@ impl MetadataImage {
     }
 
     /// Whether one of the topics that were deleted last had this name. Rarely also true otherwise.
-    pub fn may_have_deleted(&self, name: &TopicName) -> bool {
+    pub fn may_have_deleted(&self, name: &str) -> bool {
         self.deleted_topics.may_contain_name(name)
     }
 
@@ -361,7 +361,7 @@ impl MetadataImage {
                 let topic = self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
                 self.remote.remove_topic(&topic);
                 if self.level() >= ClusterLevel::SafeDefaults {
-                    Arc::make_mut(&mut self.deleted_topics).add(id, &topic.name);
+                    Arc::make_mut(&mut self.deleted_topics).add(id, topic.name.as_str());
                 }
                 Ok(())
             }

@@ -5,6 +5,7 @@
 //! | layout version | id | records (rkyv) ...
 //! ```
 
+use corelog_base::model::TopicId;
 use corelog_metadata::{
     ApplyError, ClusterLevel, ImageVersion, Member, MetadataImage, MetadataRecord, NodeRecord,
     RecordError, UnfittingNode, decode_records, encode_records, layout_version_of,
@@ -57,12 +58,20 @@ impl Change {
         .concat()
     }
 
-    pub fn creates_topic(&self) -> bool {
-        (self.records.iter()).any(|record| matches!(record, MetadataRecord::TopicCreated { .. }))
+    pub fn created_names(&self) -> impl Iterator<Item = &str> {
+        self.records.iter().filter_map(|record| match record {
+            MetadataRecord::TopicCreated { name, .. } => Some(name.as_str()),
+            _ => None,
+        })
     }
 
-    pub fn deletes_topic(&self) -> bool {
-        (self.records.iter()).any(|record| matches!(record, MetadataRecord::TopicDeleted { .. }))
+    pub fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
+        self.records.iter().filter_map(|record| match record {
+            MetadataRecord::TopicDeleted { topic_id } => {
+                Some(TopicId(uuid::Uuid::from_u128(*topic_id)))
+            }
+            _ => None,
+        })
     }
 
     /// Empty input decodes to an empty change.

@@ -36,7 +36,7 @@ pub(super) fn plan(
         if image.topic(name.as_str()).is_some() {
             return Err(CreateTopicError::Exists(topic.name.clone()));
         }
-        if let Some(node) = away.filter(|_| image.may_have_deleted(&name)) {
+        if let Some(node) = away.filter(|_| image.may_have_deleted(&topic.name)) {
             let name = topic.name.clone();
             return Err(CreateTopicError::CoordinatorAway { name, node });
         }

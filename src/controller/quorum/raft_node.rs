@@ -489,7 +489,7 @@ impl Quorum {
         if Planted::DeltaAppliedTwice.is_here() && !self.leads() {
             image = image.apply(&change.records).unwrap_or(image);
         }
-        if change.deletes_topic() {
+        if change.deleted_topics().next().is_some() {
             self.last_deletion = ImageVersion(entry.index);
         }
         self.follow(image.at_version(ImageVersion(entry.index)), Some(change.id));

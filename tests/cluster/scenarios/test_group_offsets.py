@@ -128,6 +128,17 @@ def test_a_name_is_not_reused_while_a_fenced_coordinator_has_no_successor(binary
         assert committed(cluster, [coordinator], "g", "x") == -1
 
 
+def test_a_silent_broker_that_missed_a_deletion_holds_up_no_other_name(binary, folder):
+    with LocalCluster(binary, folder, 2, SETTINGS, controllers=1) as cluster, Wire(cluster.clients[1]) as admin:
+        assert create(admin, "x", [1]) == NONE
+        cluster.freeze(2)
+        try:
+            delete(admin, "x")
+            assert create(admin, "new", [1]) == NONE
+        finally:
+            os.kill(cluster.pids[2], signal.SIGCONT)
+
+
 def delete(admin, topic):
     assert admin.ask(DELETE_TOPICS, 1, array([string(topic)]) + int32(30_000)).content.endswith(int16(NONE))
 

@@ -31,7 +31,8 @@ const START_ROOM_BYTES: u64 = 4 << 30;
 /// It also frees this part of the disk, so that a restart brings a full disk below its high watermark.
 const START_ROOM_PART: u64 = 8;
 
-/// The topics that the node's own metadata log had at this start.
+/// The topics that the node's own metadata log had at this start, and those that it had just
+/// deleted, whose directories a crash may have left.
 #[derive(Default)]
 pub struct StoredTopics {
     ids: Vec<TopicId>,
@@ -40,9 +41,13 @@ pub struct StoredTopics {
 }
 
 impl StoredTopics {
-    pub fn of(stored: &MetadataImage) -> Self {
+    pub fn of(stored: &MetadataImage, deleted: impl IntoIterator<Item = TopicId>) -> Self {
         Self {
-            ids: stored.topics().map(|topic| topic.id).collect(),
+            ids: stored
+                .topics()
+                .map(|topic| topic.id)
+                .chain(deleted)
+                .collect(),
             are_deletions_recorded: stored.level() >= ClusterLevel::SafeDefaults,
         }
     }
@@ -308,7 +313,7 @@ mod tests {
         let own = backup.apply(&[created]).unwrap();
         let deleted = own.apply(&[MetadataRecord::TopicDeleted { topic_id: 7 }]);
         let count = |cluster| {
-            Deletions::new(&StoredTopics::of(&own), cluster)
+            Deletions::new(&StoredTopics::of(&own, []), cluster)
                 .while_down
                 .len()
         };

@@ -137,7 +137,10 @@ impl JoiningNode {
             marked.map_err(|error| ControllerError::from(DataDirectoryError::from(error)))?;
         }
         let has_table = log.has_several_directories();
-        let stored_topics = image.as_ref().map(StoredTopics::of).unwrap_or_default();
+        let stored_topics = image
+            .as_ref()
+            .map(|image| StoredTopics::of(image, log.saved().deleted_topics()))
+            .unwrap_or_default();
         let (state, boot_id) = (log.saved().state, page_cache::id(&parts.config.log_dir));
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;

@@ -115,3 +115,18 @@ def test_a_topic_that_is_deleted_while_a_broker_is_down_leaves_nothing_there(
         "only the new replica is left",
         lambda: [path.name for path in data.glob("[ga]*-*")] == ["again-0"],
     )
+
+
+def test_a_crash_during_a_deletion_leaves_no_unknown_log_although_level_9_records_no_deletions(start_cluster, folder):
+    cluster = start_cluster(1, [*CONFIGS, "cluster.level.pin=9"])
+    corelog, data = CommandLine(cluster), cluster.path(1, "data")
+    corelog.create_topic("t", f"--partitions {PARTITIONS}")
+    produce(corelog, "t")
+    shutil.copytree(data / "t-0", folder / "not yet removed")
+    corelog.run("topic delete t")
+    until("the directories are gone", lambda: not list(data.glob("t-*")))
+    cluster.script("kill", 1)
+    (folder / "not yet removed").rename(data / "t-0")
+    cluster.script("restart", 1)
+    assert not list(data.glob("t-*-stray"))
+    corelog.run("cluster health --wait")

@@ -2,7 +2,7 @@
 //! `frame::FRAME_VERSION`.
 
 use super::change::{BadChange, Change, image_of};
-use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_base::model::{BrokerEpoch, NodeId, TopicId};
 use corelog_metadata::{DirectoryId, Ending, ImageVersion, MetadataImage};
 use corelog_peer::{Entry, Snapshot};
 
@@ -66,6 +66,14 @@ impl LifecycleState {
 }
 
 impl Save {
+    /// The topics that the committed entries after the snapshot delete.
+    pub fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
+        (self.entries.iter())
+            .filter(|entry| entry.index <= self.state.commit)
+            .filter_map(|entry| Change::decode(&entry.change).ok())
+            .flat_map(|change| Vec::from_iter(change.deleted_topics()))
+    }
+
     pub fn of_new_directory(node: NodeId) -> Self {
         let state = NodeState {
             node,

@@ -193,6 +193,10 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
         119_090_009,
         "no operator accepted the loss that the last in-sync replica had noticed",
     ),
+    (
+        127_000_026,
+        "the scenario expected a topic to grow onto brokers in a crash loop",
+    ),
 ];
 
 /// Like `ONCE_FAILED`, for `--transactions`.

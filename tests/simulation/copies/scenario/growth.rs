@@ -18,6 +18,9 @@ const GROWING: &str = "growing";
 const FIXED: &str = "fixed";
 const PRODUCER: ProducerId = ProducerId(1 << 49);
 
+/// A broker in a crash loop gets no new replicas until it has run for this long.
+const STABLE_RUN_MS: u64 = 30_000;
+
 const BROKER_RESOURCE: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -37,6 +40,16 @@ impl Scenario {
         let at = self.stage.rng.random_range(0..self.stage.machines.len());
         self.stage.kill(at);
         self.heal()?;
+        let load = self.load.clone();
+        self.stage.expect(
+            "no broker counts as faulty",
+            STABLE_RUN_MS + RECOVERS_WITHIN_MS,
+            |_| {
+                let image = load.image();
+                let mut brokers = image.nodes().brokers();
+                brokers.all(|broker| image.nodes().fault(broker.node).is_none())
+            },
+        )?;
         self.expect_in_sync(GROWING, 3)?;
         self.read_from_two_leaders(GROWING, &[PRODUCER], 0..=0)?;
         self.expect_in_sync(FIXED, 1)?;

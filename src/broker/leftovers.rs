@@ -31,8 +31,7 @@ const START_ROOM_BYTES: u64 = 4 << 30;
 /// It also frees this part of the disk, so that a restart brings a full disk below its high watermark.
 const START_ROOM_PART: u64 = 8;
 
-/// The topics that the node's own metadata log had at this start, and those that it had just
-/// deleted, whose directories a crash may have left.
+/// The topics that the node's own metadata log had at this start.
 #[derive(Default)]
 pub struct StoredTopics {
     ids: Vec<TopicId>,
@@ -41,14 +40,17 @@ pub struct StoredTopics {
 }
 
 impl StoredTopics {
+    /// `deleted` are the topics that the log has just deleted, whose directories a crash may have
+    /// left. They are needed only where the cluster keeps no record of deletions.
     pub fn of(stored: &MetadataImage, deleted: impl IntoIterator<Item = TopicId>) -> Self {
+        let are_deletions_recorded = stored.level() >= ClusterLevel::SafeDefaults;
+        let mut ids = Vec::from_iter(stored.topics().map(|topic| topic.id));
+        if !are_deletions_recorded {
+            ids.extend(deleted);
+        }
         Self {
-            ids: stored
-                .topics()
-                .map(|topic| topic.id)
-                .chain(deleted)
-                .collect(),
-            are_deletions_recorded: stored.level() >= ClusterLevel::SafeDefaults,
+            ids,
+            are_deletions_recorded,
         }
     }
 }

@@ -30,7 +30,8 @@ use corelog_storage::index::offset_index::{OffsetIndex, OffsetIndexEntry};
 use corelog_storage::index::time_index::{TimeIndex, TimeIndexEntry};
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::producers::producer_snapshot;
-use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState};
+use corelog_storage::producers::producer_state::ProducerState;
+use corelog_storage::producers::stored_batches::ProducerBatch;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

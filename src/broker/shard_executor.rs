@@ -41,7 +41,7 @@ use corelog_shard::runtime::{PartitionsAtStart, Shard};
 use corelog_shard::shared_budgets::SharedBudgets;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
-use corelog_storage::journal::rings::PreparedRing;
+use corelog_storage::journal::prepared_ring::PreparedRing;
 
 /// A shard starts one task for each other shard, and yields after this many.
 const SPAWNS_WITHOUT_YIELD_MAX: usize = 32;

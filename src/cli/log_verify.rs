@@ -12,7 +12,8 @@ use corelog_io::file_error::FileError;
 use corelog_shard::log_dirs::damaged_stamp;
 use corelog_storage::directory::move_count;
 use corelog_storage::directory::partition_dir::FutureDirName;
-use corelog_storage::verify::{Problem, Verification, verify_partition, verify_segment};
+use corelog_storage::problem::Problem;
+use corelog_storage::verify::{Verification, verify_partition, verify_segment};
 
 use super::log_files::{LogFiles, LogFilesError};
 use super::log_journal::LogJournal;

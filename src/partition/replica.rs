@@ -15,10 +15,11 @@ use corelog_base::model::{
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
-use corelog_storage::log::{Admission, Ahead, Appended, Extent, Log};
+use corelog_storage::extent::Extent;
+use corelog_storage::log::{Admission, Ahead, Appended, Log};
 use corelog_storage::loss_marks::LossMark;
-use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
-use corelog_storage::producers::stored_batches;
+use corelog_storage::producers::producer_state::{ProducerState, Verdict};
+use corelog_storage::producers::stored_batches::{self, ProducerBatch};
 use corelog_storage::replicated_run::ReplicatedRun;
 
 mod commit_syncs;

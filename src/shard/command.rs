@@ -35,7 +35,7 @@ use corelog_peer::shard_call::{
 };
 use corelog_storage::producers::producer_state::ActiveProducer;
 use corelog_storage::reading::reader::ReadError;
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 use corelog_tiering::StoreError;
 use corelog_writer::disk_guard::Room;
 

@@ -27,7 +27,7 @@ use corelog_metadata::shards::ShardOwners;
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_partition::followers::Followers;
 use corelog_storage::cache::{Cache, CacheBudget};
-use corelog_storage::producers::producer_state::Expiry;
+use corelog_storage::producers::expiry::Expiry;
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
 use corelog_tiering::{Location, Store};

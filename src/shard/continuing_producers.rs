@@ -25,7 +25,7 @@ use corelog_base::model::{
 };
 use corelog_io::clock::Monotonic;
 use corelog_partition::replica::ProducerRefusal;
-use corelog_storage::producers::producer_state::ProducerBatch;
+use corelog_storage::producers::stored_batches::ProducerBatch;
 
 /// The most names of deleted topics that are remembered. At the limit all are forgotten, and every
 /// producer that exists at that time may continue its sequence in any topic.

@@ -12,6 +12,8 @@ pub mod caching_mark;
 pub mod checkpoint;
 pub mod cleaner;
 pub mod directory;
+pub mod due_segments;
+pub mod extent;
 #[cfg(test)]
 mod fault_sweep;
 mod flipped_bit;
@@ -23,6 +25,7 @@ pub mod local_start;
 pub mod log;
 pub mod loss_marks;
 pub mod marks;
+pub mod problem;
 pub mod producers;
 pub mod reading;
 pub mod recovery;

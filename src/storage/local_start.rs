@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::checkpoint::PartitionCheckpoint;
+use crate::directory::file_names::LOCAL_START_FILE;
 use crate::directory::partition_files::{self, PartitionFiles};
 use crate::leader_epochs::LeaderEpochs;
 use crate::producers::producer_state::ProducerState;
@@ -17,8 +18,6 @@ use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file, dir};
-
-pub const LOCAL_START_FILE: &str = "local-start.checkpoint";
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLLS",

@@ -17,6 +17,7 @@ use crate::appender::Appender;
 use crate::cache::TailCache;
 use crate::cleaner::cleaned_file::CleanedSegment;
 use crate::cleaner::segment_group::SegmentGroup;
+use crate::extent::Extent;
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::IndexTail;
 use crate::index::segment_indexes::SegmentIndexes;
@@ -28,6 +29,7 @@ use crate::replicated_run::ReplicatedRun;
 use crate::segment::active_segment::{ActiveSegment, RollRules};
 use crate::segment::sealed_segment::SealedSegment;
 use crate::segment::sealed_segments::{SealedSegments, ToSeal};
+use crate::segment::segment_key::{LogId, SegmentKey};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::segment::space::PreparedSpace;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
@@ -45,33 +47,9 @@ mod writes;
 
 use newest_batches::NewestBatches;
 pub use read_plan::{
-    Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
+    Ahead, BatchPlace, Floor, NewestOf, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
 };
 pub use writes::{JournalPart, appended_end, last_page};
-
-/// Identifies a log within the process, so that the files and cached blocks of a recreated log are never confused with the old log's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LogId(pub u64);
-
-/// A segment file of a log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SegmentKey {
-    pub log: LogId,
-    pub segment: Offset,
-    /// How many times compaction has replaced the segment. A cleaned segment has the same file name but different bytes.
-    pub generation: u32,
-}
-
-impl SegmentKey {
-    /// The key of a segment that compaction has not replaced (generation 0).
-    pub fn appended(log: LogId, segment: Offset) -> Self {
-        Self {
-            log,
-            segment,
-            generation: 0,
-        }
-    }
-}
 
 /// The topic configs that a log needs.
 #[derive(Clone, Copy, Debug)]
@@ -84,25 +62,6 @@ pub struct LogSettings {
 pub struct Appended {
     pub base_offset: Offset,
     pub last_offset: Offset,
-}
-
-/// The bytes and offsets that one batch, or several consecutive batches, take up in a log.
-#[derive(Clone, Copy, Debug)]
-pub struct Extent {
-    pub size_bytes: u64,
-    pub offset_count: i64,
-    /// The largest timestamp of the first batch.
-    pub timestamp: TimestampMs,
-}
-
-impl Extent {
-    pub fn of(header: &RecordBatchHeader) -> Self {
-        Self {
-            size_bytes: header.size_bytes() as u64,
-            offset_count: i64::from(header.last_offset_delta) + 1,
-            timestamp: header.max_timestamp,
-        }
-    }
 }
 
 /// Whether a batch may be appended now.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::log::Extent;
+use crate::extent::Extent;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::chunk::OpenChunk;
 

@@ -2,13 +2,16 @@
 
 use std::path::Path;
 
-use crate::journal::rings::{PreparedRing, prepare_with_ack_buffers};
+use crate::journal::prepared_ring::PreparedRing;
+use crate::journal::rings::prepare_with_ack_buffers;
 use crate::journal::stored::{ReplayTarget, StoredJournal};
 use crate::producers::producer_state::ProducerState;
 use crate::recovery::recover::{
-    Crash, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_after,
+    Crash, LostEntries, Recovered, RecoveryError, Repair, recover_after,
 };
-use crate::recovery::truncation::{Removed, TruncationError, TruncationRules, truncate};
+use crate::recovery::rules::RecoveryRules;
+use crate::recovery::truncation::{Removed, TruncationRules, truncate};
+use crate::recovery::truncation_error::TruncationError;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 

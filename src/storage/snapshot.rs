@@ -11,8 +11,7 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::log::Log;
 use crate::producers::producer_snapshot;
 use crate::producers::producer_state::ProducerState;
-use crate::transactions::aborted_index::SavedFiles;
-use crate::transactions::index_file::IndexChanges;
+use crate::transactions::index_file::{IndexChanges, SavedFiles};
 use corelog_base::model::{LogMark, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 

@@ -7,16 +7,17 @@ use corelog_base::record::{DecompressionLimits, RecordBatchHeader, TimestampType
 use super::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use super::directory::partition_files::PartitionFiles;
 use super::index::index_check::IndexCheck;
-use super::index::offset_index::IndexDamage;
 use super::journal::overlay::PartitionOverlay;
-use super::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs, LeaderEpochsDamage};
-use super::local_start::{LOCAL_START_FILE, LocalStart};
-use super::producers::producer_snapshot::{self, SnapshotDamage};
+use super::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
+use super::local_start::LocalStart;
+use super::producers::producer_snapshot;
 use super::recovery::scan::{BadBatch, ScanStart};
 use super::recovery::sealed_scan::scan_sealed;
 use super::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use super::segment::segment_walk::{Found, SegmentWalk};
-use super::transactions::index_check::{TransactionCheck, TransactionFault};
+use super::transactions::index_check::TransactionCheck;
+use crate::directory::file_names::LOCAL_START_FILE;
+use crate::problem::{Fault, Problem};
 use corelog_io::file_error::FileError;
 
 /// The result of a verification: how much was checked, and every problem that was found.
@@ -29,71 +30,6 @@ pub struct Verification {
     pub record_count: u64,
     pub bytes: u64,
     pub problems: Vec<Problem>,
-}
-
-/// A fault and its location. `position` is a position in the file at `path`, and `offset` is the offset of the affected record.
-#[derive(Debug)]
-pub struct Problem {
-    pub path: PathBuf,
-    pub position: FilePosition,
-    pub offset: Offset,
-    pub fault: Fault,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum Fault {
-    #[error("invalid batch: {0}")]
-    Batch(#[from] BadBatch),
-    #[error("cannot decode the records: {0}")]
-    Records(#[from] RecordsError),
-    #[error("the max timestamp is {header} in the header but {records} in the records")]
-    MaxTimestamp {
-        header: TimestampMs,
-        records: TimestampMs,
-    },
-    #[error("its leader epoch is {found}, but leader-epoch-checkpoint says {}", known_epoch(.known))]
-    LeaderEpoch {
-        found: LeaderEpoch,
-        known: Option<LeaderEpoch>,
-    },
-    #[error("a sealed segment ends with {bytes} bytes of preallocated space")]
-    ReservedInSealed { bytes: u64 },
-    #[error(
-        "the log should continue at this offset, but the next segment starts at offset {next_segment}"
-    )]
-    Gap { next_segment: Offset },
-    #[error("the log ends here, below the recovery point at offset {recovery_point}")]
-    BelowRecoveryPoint { recovery_point: Offset },
-    #[error("the index is damaged: {0}")]
-    Index(#[from] IndexDamage),
-    #[error("the entry does not point to a batch that ends at its offset")]
-    EntryWithoutBatch,
-    #[error(
-        "the entry's timestamp is {entry}, but the largest timestamp up to its offset is {latest}"
-    )]
-    EntryTimestamp {
-        entry: TimestampMs,
-        latest: TimestampMs,
-    },
-    #[error("the last entry's timestamp is {last}, but the segment's largest is {latest}")]
-    LatestNotIndexed {
-        last: TimestampMs,
-        latest: TimestampMs,
-    },
-    #[error("the checkpoint is damaged: {0}")]
-    Checkpoint(#[from] CheckpointDamage),
-    #[error("the leader epoch checkpoint is damaged: {0}")]
-    LeaderEpochs(#[from] LeaderEpochsDamage),
-    #[error("the producer snapshot is damaged: {0}")]
-    Producers(#[from] SnapshotDamage),
-    #[error(transparent)]
-    Transaction(#[from] TransactionFault),
-}
-
-fn known_epoch(known: &Option<LeaderEpoch>) -> String {
-    known.map_or("nothing about that offset".into(), |epoch| {
-        epoch.to_string()
-    })
 }
 
 /// Verifies a whole partition, including the bytes that are only in the journal: every batch and its CRC, the batch order across segments,

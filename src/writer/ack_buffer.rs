@@ -26,8 +26,8 @@ use corelog_io::fifo_lock::FifoLock;
 use corelog_io::planted::Planted;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::block::{BlockBuilder, drain_into};
+use corelog_storage::journal::recent_summaries::RecentSummaries;
 use corelog_storage::journal::ring::{self, BlockSequence, HEADER_BYTES, Ring, RingPlace};
-use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::Reach;
 
 /// How many bytes beyond the next block are pre-faulted for writing in one step. That is needed again whenever the kernel's writeback has

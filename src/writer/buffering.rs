@@ -21,7 +21,8 @@ use crate::syncer::Syncer;
 use crate::write_back::WriteBack;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_storage::journal::ack_buffers::ENTRY_BYTES_MAX;
-use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
+use corelog_storage::journal::block::BlockBuilder;
+use corelog_storage::journal::entry::ENTRY_HEAD_BYTES;
 
 /// A partition's new bytes, which the next block should take.
 struct NextEntry {

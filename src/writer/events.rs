@@ -3,7 +3,7 @@
 
 use crate::error::WriteError;
 use corelog_base::model::TimestampMs;
-use corelog_storage::log::Extent;
+use corelog_storage::extent::Extent;
 
 /// Reports the progress of a partition's writes. The writer holds no borrow of the replica during these calls.
 pub trait WriteEvents {

@@ -25,7 +25,8 @@ use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_storage::appender::Urgency;
-use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
+use corelog_storage::journal::block::BlockBuilder;
+use corelog_storage::journal::entry::ENTRY_HEAD_BYTES;
 
 pub struct Flusher {
     context: Rc<WriterContext>,

@@ -22,9 +22,9 @@ use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_storage::journal::block::BlockBuilder;
+use corelog_storage::journal::prepared_ring::JournalInUse;
+use corelog_storage::journal::recent_summaries::RecentSummaries;
 use corelog_storage::journal::ring::{self, BlockSequence, Ring, RingPlace};
-use corelog_storage::journal::rings::JournalInUse;
-use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::JournalRange;
 
 /// The most journal writes in flight. Further appends accumulate for later blocks, so on a slow disk more partitions reach

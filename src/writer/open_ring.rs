@@ -3,8 +3,8 @@
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
+use corelog_storage::journal::prepared_ring::PreparedRing;
 use corelog_storage::journal::ring_partitions::RingPartitionsFile;
-use corelog_storage::journal::rings::PreparedRing;
 
 pub struct OpenRing {
     pub(crate) prepared: PreparedRing,

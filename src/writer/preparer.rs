@@ -27,8 +27,9 @@ use corelog_io::file_error::FileError;
 use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
 use corelog_io::{dir, executor, fs};
-use corelog_storage::log::{Admission, SegmentKey};
+use corelog_storage::log::Admission;
 use corelog_storage::segment::next_segment::NextSegment;
+use corelog_storage::segment::segment_key::SegmentKey;
 use corelog_storage::segment::segment_name;
 
 /// The longest time that a roll waits for earlier segments to be sealed, in `let_seals_catch_up`.

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
 use corelog_io::clock::Monotonic;
-use corelog_storage::log::LogId;
+use corelog_storage::segment::segment_key::LogId;
 
 /// Contains each partition at most once. Each partition also stores its own deadline, in `places`.
 pub struct Schedule {

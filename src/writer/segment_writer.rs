@@ -16,7 +16,7 @@ use corelog_io::executor;
 use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
 use corelog_storage::appender::{TailWrite, Urgency};
-use corelog_storage::log::SegmentKey;
+use corelog_storage::segment::segment_key::SegmentKey;
 
 pub struct SegmentWriter {
     context: Rc<WriterContext>,

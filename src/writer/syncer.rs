@@ -28,8 +28,8 @@ use corelog_io::reached::Reached;
 use corelog_io::{blocking, dir, executor};
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::ring::BlockSequence;
-use corelog_storage::log::SegmentKey;
 use corelog_storage::marks::SyncPlan;
+use corelog_storage::segment::segment_key::SegmentKey;
 
 /// The most partitions that a writer syncs concurrently. A larger round of syncs continues in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;

@@ -20,7 +20,7 @@ use corelog_storage::index::offset_index::{OffsetIndex, SegmentEnd};
 use corelog_storage::index::time_index::TimeIndex;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::producers::producer_snapshot;
-use corelog_storage::recovery::recover::RecoveryRules;
+use corelog_storage::recovery::rules::RecoveryRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_storage::shorthands::recover;
 

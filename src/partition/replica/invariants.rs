@@ -39,9 +39,10 @@ mod tests {
     use crate::replica::*;
     use corelog_io::chunk::ChunkPool;
     use corelog_storage::index::index_builder::IndexBuilder;
-    use corelog_storage::log::{LogId, LogSettings};
+    use corelog_storage::log::LogSettings;
     use corelog_storage::recovery::recover::{ActiveSegmentInfo, FoundLog};
     use corelog_storage::segment::active_segment::RollRules;
+    use corelog_storage::segment::segment_key::LogId;
     use corelog_storage::segment::segment_times::SegmentTimes;
 
     struct Fetch;

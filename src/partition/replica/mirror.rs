@@ -6,7 +6,8 @@ use crate::fetch_waiters::WaitsForBytes;
 use corelog_base::model::mirror::{is_mirror_epoch, last_copied_epoch};
 use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
 use corelog_metadata::LogEnd;
-use corelog_storage::log::{Admission, Extent};
+use corelog_storage::extent::Extent;
+use corelog_storage::log::Admission;
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
 impl<A, W: WaitsForBytes> Replica<A, W> {

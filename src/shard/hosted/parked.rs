@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::hosted::token::AppendToken;
 use corelog_partition::checked_batch::CheckedBatch;
-use corelog_storage::log::Extent;
+use corelog_storage::extent::Extent;
 use corelog_storage::replicated_run::ReplicatedRun;
 
 /// The origin of a batch.

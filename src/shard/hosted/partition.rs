@@ -31,8 +31,9 @@ use corelog_partition::leader::{Leader, Progress};
 use corelog_partition::recovery::facts::Damage;
 use corelog_partition::recovery::standing;
 use corelog_partition::replica::{NotLeader, Replica};
-use corelog_storage::log::{Log, LogId, SegmentKey};
+use corelog_storage::log::Log;
 use corelog_storage::producers::producer_state::ProducerState;
+use corelog_storage::segment::segment_key::{LogId, SegmentKey};
 use corelog_writer::{Directory, PartitionSetup, PartitionWriter, WriteError, Writer};
 
 /// A `Replica` with this crate's types for a pending produce ack (`AppendToken`) and for a waiting fetch (`DataWaiter`).

@@ -11,7 +11,8 @@ use corelog_base::model::Offset;
 use corelog_base::record::RecordBatchHeader;
 use corelog_partition::replica::ProducerRefusal;
 use corelog_partition::transaction_guard;
-use corelog_storage::producers::producer_state::{ProducerBatch, Verdict};
+use corelog_storage::producers::producer_state::Verdict;
+use corelog_storage::producers::stored_batches::ProducerBatch;
 use corelog_storage::transactions::transaction_state::TransactionState;
 
 /// The original of a retried batch.

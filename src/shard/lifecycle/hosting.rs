@@ -25,7 +25,7 @@ use corelog_base::model::TopicPartition;
 use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
-use corelog_storage::log::LogId;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_writer::{PartitionSetup, Writer};
 
 pub struct Hosting {

@@ -27,8 +27,8 @@ use corelog_io::{blocking, fs, parallel};
 use corelog_metadata::{Ending, MetadataImage, Partition};
 use corelog_partition::recovery::standing::{self, MissingLog, Release, shows_log_elsewhere};
 use corelog_storage::checkpoint::PartitionCheckpoint;
+use corelog_storage::directory::file_names::LOCAL_START_FILE;
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
-use corelog_storage::local_start::LOCAL_START_FILE;
 
 /// How many threads look for the partitions' directories at a start.
 const LOOKUP_THREADS: usize = 8;

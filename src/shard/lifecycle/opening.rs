@@ -40,12 +40,14 @@ use corelog_storage::scrub_files;
 
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
-use corelog_storage::log::{Log, LogId};
+use corelog_storage::log::Log;
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
-    Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_with,
+    Crash, FoundLog, LostEntries, Recovered, RecoveryError, Repair, recover_with,
 };
+use corelog_storage::recovery::rules::RecoveryRules;
 use corelog_storage::segment::active_segment::read_tail_page;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_writer::PartitionSetup;

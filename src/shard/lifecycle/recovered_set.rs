@@ -9,7 +9,8 @@ use crate::write::index_memory::{THINNED_DIVISOR, spacings_bytes};
 use crate::write::producer_memory::fencing_expiry;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TimestampMs;
-use corelog_storage::producers::producer_state::{Expiry, ProducerState, RetryWindow};
+use corelog_storage::producers::expiry::Expiry;
+use corelog_storage::producers::producer_state::{ProducerState, RetryWindow};
 use corelog_storage::recovery::recover::ActiveSegmentInfo;
 
 pub struct RecoveredSet {
@@ -122,7 +123,7 @@ mod tests {
     use corelog_base::model::{FilePosition, Offset, ProducerEpoch, ProducerId, Sequence};
     use corelog_storage::index::index_builder::IndexBuilder;
     use corelog_storage::producers::producer_snapshot;
-    use corelog_storage::producers::producer_state::ProducerBatch;
+    use corelog_storage::producers::stored_batches::ProducerBatch;
 
     /// Builds the state of the producers `ids`. Each has written one batch, whose timestamp equals its producer id.
     fn snapshot(ids: Range<i64>) -> ProducerState {

@@ -17,7 +17,7 @@ use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::NodeId;
 use corelog_metadata::LogEnd;
 use corelog_partition::recovery::removal::{self, Cause};
-use corelog_storage::recovery::truncation::TruncationError;
+use corelog_storage::recovery::truncation_error::TruncationError;
 
 /// The longest time for which a replica keeps this role.
 const ROLE_MS_MAX: u64 = 2_000;

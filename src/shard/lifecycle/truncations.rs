@@ -23,7 +23,7 @@ use corelog_partition::recovery::removal::{self, Cause};
 use corelog_partition::recovery::step::{Action, Skip};
 use corelog_peer::replication_message::Truncation;
 use corelog_storage::local_start::LocalStart;
-use corelog_storage::recovery::truncation::TruncationError;
+use corelog_storage::recovery::truncation_error::TruncationError;
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const TRUNCATIONS_AT_ONCE_MAX: usize = 64;

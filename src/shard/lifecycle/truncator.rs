@@ -28,9 +28,8 @@ use corelog_partition::recovery::facts::Damage;
 use corelog_partition::recovery::removal::{Remainder, Removal};
 use corelog_storage::recovery::gap::Gap;
 use corelog_storage::recovery::truncation;
-use corelog_storage::recovery::truncation::{
-    KnownFiles, Removed, TruncationError, TruncationRules,
-};
+use corelog_storage::recovery::truncation::{KnownFiles, Removed, TruncationRules};
+use corelog_storage::recovery::truncation_error::TruncationError;
 
 mod tail;
 

@@ -22,8 +22,8 @@ use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_io::work_meter::spawn_metered;
 use corelog_metadata::lowered_bounds;
-use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
+use corelog_storage::segment::segment_key::SegmentKey;
 
 /// The most lookups of one ListOffsets request that may wait for the remote store at the same time.
 const REMOTE_LOOKUPS_MAX: usize = 64;

@@ -24,9 +24,9 @@ use corelog_io::event::Signal;
 use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::Semaphore;
 use corelog_partition::fetch_waiters::WaitsForBytes;
-use corelog_storage::log::LogId;
 use corelog_storage::reading::batch_selection::{Selection, Wanted, select};
 use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::segment::segment_key::LogId;
 
 /// The most cursors on one shard. At this limit, further fetch positions get no records until a cursor has ended.
 const CURSORS_MAX: usize = 16 * 1024;

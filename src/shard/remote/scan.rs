@@ -19,7 +19,7 @@ use corelog_storage::reading::offset_order::OffsetOrder;
 use corelog_storage::reading::read_ahead::SourceBlocks;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::intact_end;
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 use corelog_tiering::{Damage, IndexPoint, SegmentEntry, StoreError};
 
 /// The smallest and the largest size of one download.

@@ -15,7 +15,7 @@ use corelog_base::model::{
     CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 /// The producers whose open transactions on this leader lie wholly below `remote_end`. A producer with a later batch is left out: that
 /// batch may belong to its next transaction, whose marker then ends both.

@@ -10,9 +10,9 @@ use crate::upkeep::segment_tables;
 use corelog_base::model::{NodeId, Offset};
 use corelog_io::{atomic_file, executor, fs};
 use corelog_storage::checkpoint::CHECKPOINT_FILE;
+use corelog_storage::directory::file_names::SEGMENT_TABLE_FILE;
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
 use corelog_storage::recovery::long_scans::SHORT_SEGMENTS_MAX;
-use corelog_storage::segment::segment_table::SEGMENT_TABLE_FILE;
 
 const WITNESS: &str = "00000000000000000003.index";
 

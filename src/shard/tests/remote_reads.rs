@@ -7,12 +7,12 @@ use crate::long_poll::LongPoll;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::TimestampMs;
 use corelog_metadata::{RemotePointer, RemoteRecord};
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_tiering::{
     Key, Manifest, Object, SegmentIndexBuilder, StoreFaults, TopicDescription, fresh_id,
 };
 
 use super::*;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 /// The remote store has the offsets below this one. The local log has only this offset.
 const LOCAL_START: i64 = 200;

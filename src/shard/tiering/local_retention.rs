@@ -17,8 +17,9 @@ use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_io::semaphore::Semaphore;
 use corelog_metadata::health::StoreFault;
-use corelog_storage::log::LogId;
-use corelog_storage::retention::{DueSegments, RetentionRules};
+use corelog_storage::due_segments::DueSegments;
+use corelog_storage::retention::RetentionRules;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_tiering::{Failure, StoreError};
 
 /// An active segment is rolled only after this long without an append, or after `local.retention.ms` if that is shorter. Otherwise a

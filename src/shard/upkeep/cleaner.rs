@@ -23,15 +23,16 @@ use corelog_io::clock::Monotonic;
 use corelog_io::{blocking, executor};
 use corelog_partition::recovery::bounds::tombstones_removable_below;
 use corelog_storage::cleaner::checkpoint;
-use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
+use corelog_storage::cleaner::cleaning::{Cleaning, Work};
 use corelog_storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
+use corelog_storage::cleaner::error::CleaningError;
 use corelog_storage::cleaner::offset_map::OffsetMap;
 use corelog_storage::cleaner::pass::{Expiring, Pass};
 use corelog_storage::cleaner::segment_group::SegmentGroup;
 use corelog_storage::cleaner::segment_source::SegmentSource;
 use corelog_storage::cleaner::transaction_filter::TransactionFilter;
-use corelog_storage::log::LogId;
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_storage::segment::segment_name::SegmentFileName;
 use corelog_writer::Background;
 

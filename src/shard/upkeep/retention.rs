@@ -30,10 +30,10 @@ use corelog_io::executor;
 use corelog_metadata::Partition;
 use corelog_partition::recovery::bounds;
 
-use corelog_storage::log::LogId;
-
-use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_segment_timestamp};
+use corelog_storage::due_segments::{DueSegments, oldest_segment_timestamp};
+use corelog_storage::retention::{Due, RetentionRules};
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 

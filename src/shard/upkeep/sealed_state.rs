@@ -16,15 +16,15 @@ use corelog_io::blocking;
 use corelog_io::file_error::FileError;
 use corelog_storage::leader_epochs::LeaderEpochs;
 use corelog_storage::log::ReadPlan;
-use corelog_storage::producers::producer_snapshot;
 use corelog_storage::producers::producer_state::ProducerState;
 use corelog_storage::producers::roll_snapshot::{self, RollSnapshot};
 use corelog_storage::producers::stored_batches;
+use corelog_storage::producers::{latest_state, producer_snapshot};
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 use corelog_writer::Background;
 
 pub struct SealedState {
@@ -100,7 +100,7 @@ pub(super) async fn producers_at(
         partition.directory().path().to_owned(),
         context.clock().monotonic().as_ns(),
     );
-    let latest = move || roll_snapshot::latest_below(&directory, base, end, &epochs, now_ns);
+    let latest = move || latest_state::latest_below(&directory, base, end, &epochs, now_ns);
     let (mut offset, mut state) = blocking::run(latest).await?;
     while offset < end {
         offset = replay_segment(context, partition, offset, &mut state).await?;

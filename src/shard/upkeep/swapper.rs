@@ -18,7 +18,7 @@ use corelog_io::file_error::FileError;
 use corelog_io::os_error::Shortage;
 use corelog_storage::cleaner::checkpoint;
 use corelog_storage::cleaner::cleaned_file::CleanedSegment;
-use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::error::CleaningError;
 use corelog_storage::cleaner::segment_group::SegmentGroup;
 use corelog_storage::cleaner::swap;
 use corelog_storage::cleaner::swap::Swap;

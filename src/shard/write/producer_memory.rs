@@ -24,7 +24,8 @@ use crate::shared_budgets::Usage;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{ProducerId, TimestampMs};
 use corelog_io::clock::Monotonic;
-use corelog_storage::producers::producer_state::{Expiry, ProducerState, RetryWindow};
+use corelog_storage::producers::expiry::Expiry;
+use corelog_storage::producers::producer_state::{ProducerState, RetryWindow};
 
 /// The partitions' producer state is recounted once it has grown by the smallest of the three memory limits divided by this number.
 const GROWTH_PART: usize = 8;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::log::SegmentKey;
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::event::Event;

@@ -20,8 +20,9 @@ use std::rc::Rc;
 use super::ages::{Candidates, Kind};
 use super::block::CacheKey;
 use super::packer::Packer;
+use super::stamp::Stamp;
 use super::{Block, BlockKey, CacheShare, RemoteSegmentKey, Retention, TailCache};
-use crate::log::{LogId, SegmentKey};
+use crate::segment::segment_key::{LogId, SegmentKey};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::answer::Answer;
@@ -44,14 +45,6 @@ const HEADROOM_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The heap memory for a block's bookkeeping.
 const BLOCK_OVERHEAD_BYTES: usize = 1024;
-
-/// Orders the entries of one cache by age.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Stamp {
-    /// The budget's clock, which compares with the entries of other shards.
-    used_at: u64,
-    number: u64,
-}
 
 /// An entry to evict.
 enum Victim {
@@ -95,13 +88,6 @@ struct Entry {
 struct Queue {
     order: BTreeMap<Stamp, CacheKey>,
     bytes: usize,
-}
-
-impl Stamp {
-    pub fn advance(&mut self) -> Self {
-        self.number += 1;
-        *self
-    }
 }
 
 impl Cache {

@@ -10,6 +10,7 @@ mod block;
 mod budget;
 mod contents;
 mod packer;
+mod stamp;
 mod tail;
 #[cfg(test)]
 mod tests;

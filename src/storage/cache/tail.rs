@@ -10,8 +10,8 @@ use std::rc::Rc;
 
 use smallvec::SmallVec;
 
-use super::contents::Stamp;
 use super::packer::{Charge, Packer};
+use super::stamp::Stamp;
 use crate::appender::{FrozenChunk, SegmentBytes};
 use crate::reading::byte_run::ByteRun;
 use crate::search::partition_point_from_end;

@@ -3,7 +3,7 @@ use std::rc::Rc;
 
 use super::*;
 use crate::appender::FrozenChunk;
-use crate::log::{LogId, SegmentKey};
+use crate::segment::segment_key::{LogId, SegmentKey};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, READ_BLOCK_BYTES};
 use corelog_base::model::{FilePosition, Offset, ShardId};

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::cleaner::cleaning::CleaningError;
+use crate::cleaner::error::CleaningError;
 use crate::cleaner::swap::cleaned_log_path;
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::IndexTail;
-use crate::log::SegmentKey;
 use crate::reading::open_files::{OpenFiles, SegmentFile};
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::model::limits::CHUNK_BYTES_MAX;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;

@@ -1,66 +1,27 @@
 //! Runs the two phases of a compaction pass over a log's segments. The first phase builds the offset map from the keys. The second phase
 //! rewrites each group of segments into a cleaned file.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
 use crate::cleaner::batch_filter::{BatchFilter, Kept};
 use crate::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
+use crate::cleaner::error::CleaningError;
 use crate::cleaner::offset_map::OffsetMap;
 use crate::cleaner::pass::Pass;
 use crate::cleaner::segment_group::SegmentGroup;
 use crate::cleaner::segment_source::SegmentSource;
 use crate::cleaner::transaction_filter::TransactionFilter;
-use crate::log::LogId;
 use crate::reading::open_files::OpenFiles;
 use crate::reading::record_steps::decompress_next;
 use crate::segment::sealed_segment::SealedSegment;
-use corelog_base::model::{FilePosition, Offset, ProducerId, TimestampMs};
+use crate::segment::segment_key::LogId;
+use corelog_base::model::{Offset, ProducerId, TimestampMs};
 use corelog_base::record::records::{RecordReader, RecordsError};
 use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::chunk::ChunkPool;
-use corelog_io::disk::{DiskError, DiskOperation};
-use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
-use corelog_io::os_error::OsErrorKind;
-
-/// Why a compaction ended early. The log is unchanged, except for the groups of segments that were already replaced.
-#[derive(Debug, thiserror::Error)]
-pub enum CleaningError {
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("{}: the batch at position {position} is damaged", path.display())]
-    Corrupt {
-        path: PathBuf,
-        position: FilePosition,
-    },
-    #[error("{}: the batch that ends at offset {last_offset} would exceed the maximum segment size", path.display())]
-    TooLarge { path: PathBuf, last_offset: Offset },
-    #[error("cannot rewrite the records of the batch at offset {base_offset}: {source}")]
-    Rewrite {
-        base_offset: Offset,
-        source: std::io::Error,
-    },
-    /// The shard cancelled the cleaning: the topic is deleted or no longer compacted, segments were deleted, or the broker is stopping.
-    #[error("compaction was cancelled")]
-    Ended,
-}
-
-impl CleaningError {
-    /// Whether the error leaves it unknown which of the written bytes are on disk.
-    pub fn is_device_failure(&self) -> bool {
-        let error = match self {
-            Self::Disk(error) => error,
-            Self::File(error) => return error.operation == SYNC_DIRECTORY,
-            _ => return false,
-        };
-        let changes = !matches!(error.operation(), DiskOperation::Read | DiskOperation::Open);
-        changes && error.kind() == OsErrorKind::Device
-    }
-}
 
 /// The work that compaction has done since it last called its supervisor callback, which throttles it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -274,6 +235,7 @@ async fn read_keys(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
 
     #[test]
     fn a_failed_directory_sync_is_a_device_failure_even_on_a_full_disk() {

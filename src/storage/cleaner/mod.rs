@@ -33,6 +33,7 @@ pub mod checkpoint;
 pub mod cleaned_file;
 pub mod cleaning;
 pub mod dirtiness;
+pub mod error;
 pub mod offset_map;
 pub mod pass;
 pub mod segment_group;

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::log::{LogId, SegmentKey};
 use crate::segment::sealed_segment::SealedSegment;
+use crate::segment::segment_key::{LogId, SegmentKey};
 use corelog_base::model::{Offset, TimestampMs};
 
 /// Consecutive sealed segments that one cleaned segment replaces. They fit into one segment even if no record is removed.

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::cleaner::cleaning::CleaningError;
-use crate::log::LogId;
+use crate::cleaner::error::CleaningError;
 use crate::reading::open_files::{OpenFiles, SegmentFile};
 use crate::segment::sealed_segment::SealedSegment;
+use crate::segment::segment_key::LogId;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;

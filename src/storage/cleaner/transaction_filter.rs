@@ -8,7 +8,7 @@ use std::cell::RefCell;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::transactions::aborted_index::AbortedTransaction;
+use crate::transactions::aborted_transaction::AbortedTransaction;
 use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;

@@ -6,15 +6,15 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::move_count;
+use super::file_names::LOCAL_START_FILE;
 use super::partition_dir::FutureDirName;
 use super::partition_directory::PartitionDirectory;
+use super::{file_names, move_count};
 use crate::caching_mark::CACHING_MARK_FILE;
 use crate::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
 use crate::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use crate::directory::partition_files;
 use crate::leader_epochs::LEADER_EPOCHS_FILE;
-use crate::local_start::LOCAL_START_FILE;
 use crate::loss_marks::LossMark;
 use crate::producers::roll_snapshot;
 use crate::scrub_files::{DAMAGE_FILE, POSITION_FILE};
@@ -87,7 +87,7 @@ impl FutureDirectory {
         ] {
             self.copy_if_present(source, &SegmentFileName::new(base, kind).to_string())?;
         }
-        self.copy_if_present(source, &roll_snapshot::name_of(base))
+        self.copy_if_present(source, &file_names::roll_name(base))
     }
 
     /// Removes the copy of a segment. Its `.txnindex` stays, because the source's checkpoint may still count those entries.
@@ -108,7 +108,7 @@ impl FutureDirectory {
                 SegmentFileName::parse(name).filter(|name| name.kind != SegmentFileKind::Producers);
             let base = parsed
                 .map(|name| name.base_offset)
-                .or_else(|| roll_snapshot::parse_name(name));
+                .or_else(|| file_names::parse_roll_name(name));
             base.is_none_or(|base| !bases.contains(&base))
                 && !is_leftover(name)
                 && name != move_count::FILE_NAME

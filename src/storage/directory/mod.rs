@@ -6,6 +6,7 @@
 //! After a crash: a directory belongs to the topic whose id it stores. Stray and partly deleted directories are recognized by their names.
 
 pub mod batch_check;
+pub mod file_names;
 pub mod future_directory;
 pub mod move_count;
 pub mod partition_dir;

@@ -14,13 +14,13 @@ use corelog_base::model::{AssignmentEpoch, PartitionIndex, TopicId, TopicName, T
 use corelog_io::planted::Planted;
 use corelog_io::{dir, fs};
 
+use super::file_names::LOCAL_START_FILE;
 use super::partition_dir::{PartitionDirName, RemovedDirName};
 use super::partition_metadata::PARTITION_METADATA_FILE;
 use super::partition_metadata::PartitionMetadata;
 use crate::checkpoint::CHECKPOINT_FILE;
 use crate::checkpoint::PartitionCheckpoint;
 use crate::leader_epochs::LEADER_EPOCHS_FILE;
-use crate::local_start::LOCAL_START_FILE;
 use crate::segment::segment_name::{SWAP_SUFFIX, SegmentFileName, is_leftover};
 use corelog_io::atomic_file;
 use corelog_io::fault_point;

@@ -3,13 +3,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::scrub_files::DAMAGE_FILE;
-use crate::segment::segment_table::SEGMENT_TABLE_FILE;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::fs;
 
+use crate::directory::file_names::{self, LOCAL_START_FILE, SEGMENT_TABLE_FILE};
 use crate::index::time_index::TimeIndexEntry;
-use crate::local_start::LOCAL_START_FILE;
-use crate::producers::roll_snapshot;
 use crate::segment::segment_name::{
     DELETED_SUFFIX, SWAP_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover,
 };
@@ -97,7 +95,7 @@ impl PartitionFiles {
                 None if name == LOCAL_START_FILE => files.has_local_start = true,
                 None => files
                     .roll_snapshots
-                    .extend(roll_snapshot::parse_name(&name)),
+                    .extend(file_names::parse_roll_name(&name)),
             }
         }
         files.others.sort_unstable();

@@ -9,8 +9,8 @@ use super::offset_index::{
     IndexDamage, OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, OffsetIndexEntry, SegmentEnd,
 };
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex, TimeIndexEntry};
+use crate::problem::{Fault, Problem};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::verify::{Fault, Problem};
 use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::directory::partition_files;
-use crate::recovery::truncation::log_path;
+use crate::segment::segment_name::log_path;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::fs;
 

@@ -14,9 +14,9 @@
 
 use std::path::{Path, PathBuf};
 
+use super::files::{RINGS_DIRECTORY, existing_files, usable_bytes};
 use super::manifest::Manifest;
 use super::ring::{HEADER_BYTES, Ring};
-use super::rings::{RINGS_DIRECTORY, existing_files, usable_bytes};
 use corelog_base::model::ShardId;
 use corelog_base::model::limits::CHUNK_BYTES_MAX;
 use corelog_io::disk::MappedFile;

@@ -15,7 +15,8 @@
 use bytes::{Buf, BufMut};
 use uuid::Uuid;
 
-use super::ring::{BlockSequence, RingId, RingProgress};
+use super::entry::{ENTRY_HEAD_BYTES, Entry};
+use super::ring::{BlockHead, BlockSequence, RingId, RingProgress};
 use super::slots::JOURNAL_VERSION;
 use super::summary::{Checksummed, NO_PARTITION, SummaryBuilder};
 use crate::reading::byte_run::ByteRun;
@@ -31,49 +32,6 @@ pub(super) const CRC_BYTES: usize = 4;
 const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
 pub(super) const REVOKE_BYTES: usize = 21;
-
-/// The size of an append entry, excluding the appended bytes.
-pub const ENTRY_HEAD_BYTES: usize = 41;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockHead {
-    pub ring: RingId,
-    pub sequence: BlockSequence,
-    /// Which earlier journal blocks were already written, and which synced, when this block was submitted.
-    pub progress: RingProgress,
-}
-
-/// One entry of a journal block. The type `B` holds the appended bytes, or says where they are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entry<B> {
-    Append {
-        partition: TopicPartition,
-        segment: Offset,
-        position: FilePosition,
-        bytes: B,
-    },
-    /// Cancels all earlier journal entries of the partition, so that they are not replayed.
-    Revoke(TopicPartition),
-}
-
-impl<B> Entry<B> {
-    pub(super) fn with_bytes<C>(self, convert: impl FnOnce(B) -> C) -> Entry<C> {
-        match self {
-            Self::Append {
-                partition,
-                segment,
-                position,
-                bytes,
-            } => Entry::Append {
-                partition,
-                segment,
-                position,
-                bytes: convert(bytes),
-            },
-            Self::Revoke(partition) => Entry::Revoke(partition),
-        }
-    }
-}
 
 /// Collects the entries of one journal block.
 #[derive(Default)]

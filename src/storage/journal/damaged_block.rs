@@ -1,7 +1,7 @@
 //! Recognizes a journal block whose CRC is wrong or whose end is missing, and corrects a single flipped bit.
 
-use super::block::{Block, BlockHead, CRC_BYTES, HEAD_BYTES, MAGIC};
-use super::ring::{BlockSequence, RingId};
+use super::block::{Block, CRC_BYTES, HEAD_BYTES, MAGIC};
+use super::ring::{BlockHead, BlockSequence, RingId};
 use crate::flipped_bit::{Crc, FlippedBit};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_io::checksum_frame::checksum;

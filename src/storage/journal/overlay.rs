@@ -5,9 +5,10 @@ use std::io::{self, Read};
 use std::ops::Range;
 use std::path::Path;
 
-use super::block::Entry;
+use super::entry::Entry;
+use super::read_bytes::{InRing, Trust};
 use super::replay::Placement;
-use super::scan::{self, InRing, ScannedRing, Trust};
+use super::scan::{self, ScannedRing};
 use super::stored::{JournalError, JournalLoss, Source, StoredJournal};
 use crate::recovery::recover::Crash;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::block::Entry;
 use super::continuation;
-use super::scan::{InRing, ReadBytes, ScannedRing, Trust};
+use super::entry::Entry;
+use super::read_bytes::{InRing, ReadBytes, Trust};
+use super::scan::ScannedRing;
 use crate::checkpoint::PartitionCheckpoint;
 use crate::cleaner;
 use crate::directory::partition_files::PartitionFiles;

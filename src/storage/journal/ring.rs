@@ -22,7 +22,6 @@ use std::ops::Range;
 use bytes::{Buf, BufMut};
 use smallvec::SmallVec;
 
-use super::block::BlockHead;
 use super::slots::{self, JOURNAL_VERSION, SlotsError};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
@@ -80,6 +79,14 @@ impl RingProgress {
             synced_below: BlockSequence(bytes.try_get_u64_le().ok()?),
         })
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockHead {
+    pub ring: RingId,
+    pub sequence: BlockSequence,
+    /// Which earlier journal blocks were already written, and which synced, when this block was submitted.
+    pub progress: RingProgress,
 }
 
 /// The location in a journal ring of a block, or of the next block to be written.

@@ -5,43 +5,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::ack_buffers::{self, PreparedAckBuffer};
+use super::files::{RINGS_DIRECTORY, existing_files, usable_bytes};
 use super::manifest::Manifest;
-use super::ring::{RING_BYTES_MIN, Ring};
+use super::prepared_ring::{JournalInUse, PreparedRing};
+use super::ring::Ring;
 use super::{ring_partitions, synced_ends};
 use corelog_base::model::ShardId;
-use corelog_base::model::limits::PAGE_BYTES;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
-use corelog_io::fs::{self, File};
+use corelog_io::fs::File;
 use corelog_io::{atomic_file, dir, fault_point, page_cache, random};
-
-/// This name cannot collide with a partition directory, whose name ends in a number.
-pub(super) const RINGS_DIRECTORY: &str = "__journal";
 
 /// The upper bound on a ring file's default size. It is enough for thousands of partitions, because the file cannot grow while the broker runs.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// By default, all journal ring files together take at most `1 / FREE_SPACE_DIVISOR` of the free disk space.
 const FREE_SPACE_DIVISOR: u64 = 50;
-
-/// One shard's journal ring file, ready for its first block.
-#[derive(Debug)]
-pub struct PreparedRing {
-    pub path: PathBuf,
-    pub ring: Ring,
-    pub in_use: JournalInUse,
-}
-
-/// Keeps the manifest, the file that marks the journal as in use, from being removed. Each shard holds one while its journal may have entries.
-#[derive(Debug)]
-pub struct JournalInUse(Arc<PathBuf>);
-
-impl JournalInUse {
-    /// Declares that this shard's journal is empty and will stay empty. The last shard to call this removes the manifest. Does blocking I/O.
-    pub fn end(self) -> Result<(), FileError> {
-        Arc::into_inner(self.0).map_or(Ok(()), |data| Manifest::remove(&data))
-    }
-}
 
 pub fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
     data.join(RINGS_DIRECTORY).join(format!("{shard}.ring"))
@@ -66,15 +45,6 @@ pub fn ring_bytes(
         DEFAULT_BYTES_MAX.min(allowed_bytes)
     };
     Ok(usable_bytes(bytes))
-}
-
-/// Rounds `bytes` down to a valid ring file size (whole pages). Returns 0 if it is below `RING_BYTES_MIN`.
-pub(super) fn usable_bytes(bytes: u64) -> u64 {
-    if bytes < RING_BYTES_MIN {
-        0
-    } else {
-        bytes - bytes % PAGE_BYTES as u64
-    }
 }
 
 /// The journal files of one data directory, ready for use. Each list is either empty or has one element for each shard.
@@ -148,26 +118,4 @@ fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
     fault_point::growth(|| file.allocate(ring.size_bytes()))?;
     fault_point::write_all_at(&file, &ring.first_header(), 0)?;
     fault_point::change(|| file.sync_all())
-}
-
-/// The paths and sizes of the journal's files that have `extension`.
-pub(super) fn existing_files(
-    data: &Path,
-    extension: &str,
-) -> Result<Vec<(PathBuf, u64)>, FileError> {
-    let directory = data.join(RINGS_DIRECTORY);
-    let list = || -> std::io::Result<_> {
-        let mut rings = Vec::new();
-        if fs::try_exists(&directory)? {
-            for entry in fs::read_dir(&directory)? {
-                let entry = entry?;
-                if entry.path().extension().is_some_and(|it| it == extension) {
-                    rings.push((entry.path(), entry.metadata()?.size_bytes()));
-                }
-            }
-        }
-        rings.sort();
-        Ok(rings)
-    };
-    list().map_err(FileError::of("list", &directory))
 }

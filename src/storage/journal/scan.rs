@@ -6,14 +6,19 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::ack_buffers;
-use super::block::{Block, BlockHead, Entry, InBlock};
+use super::block::{Block, InBlock};
 use super::damaged_block::{self, DamagedBlock};
-use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingPlace, RingProgress};
+use super::entry::Entry;
+use super::read_bytes::{InRing, ReadBytes, Trust};
+use super::ring::{
+    BlockHead, BlockSequence, HEADER_BYTES, RingHeader, RingId, RingPlace, RingProgress,
+};
 use super::salvage::orphans::Claims;
-use super::salvage::{DamagedRing, LostBytes, Piece, Salvaged, Span};
+use super::salvage::salvaged::{LostBytes, Piece, Salvaged};
+use super::salvage::{DamagedRing, Span};
 use super::window::Window;
+use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
-use corelog_base::model::{FilePosition, Offset};
 use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
@@ -42,46 +47,6 @@ pub enum RingDamage {
     },
     #[error("journal block {} was acknowledged, and is missing or damaged", .0.0)]
     Hole(BlockSequence),
-}
-
-/// How far a journal entry can be trusted, from least to most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Trust {
-    /// Like `Unverified`, but the entry may also start inside a batch. Checking that batch's CRC needs its first bytes from the segment file.
-    Continuation,
-    /// The entry's block is damaged, or nothing shows that the entry is still valid.
-    Unverified,
-    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block's summary, which later blocks and the file's header repeat.
-    Summarized,
-    /// The entry's block passes its CRC after one flipped bit is corrected.
-    Corrected,
-    Intact,
-}
-
-/// Where the bytes of an append entry lie in the journal ring file. Values sort in the order in which the entries were written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct InRing {
-    pub block: BlockSequence,
-    pub position: FilePosition,
-}
-
-impl InRing {
-    pub fn plus(self, bytes: usize) -> Self {
-        let position = self.position.plus(bytes as u64);
-        Self { position, ..self }
-    }
-}
-
-/// The bytes of an append entry, as a scan of the journal passes them to its callback.
-#[derive(Clone, Copy, Debug)]
-pub struct ReadBytes<'a> {
-    pub place: InRing,
-    pub trust: Trust,
-    pub bytes: &'a [u8],
-    /// The partition's log end offset after these bytes. Set only for entries salvaged from a damaged block, and only if it is known.
-    pub log_end: Option<Offset>,
-    /// Whether an earlier block is damaged or missing.
-    pub follows_damage: bool,
 }
 
 /// Journal blocks that are adjacent in the file and have consecutive sequence numbers. An undamaged ring file has at most two such runs.

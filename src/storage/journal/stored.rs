@@ -9,14 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::ack_buffers;
-use super::block::Entry;
+use super::entry::Entry;
 use super::guard;
 use super::manifest::{HELD_PARTITIONS_MAX, MARKED_PARTITIONS_MAX, Manifest};
+use super::read_bytes::{InRing, ReadBytes, Trust};
 use super::replay::{self, Replayed};
 use super::ring::{BlockSequence, RingId};
 use super::ring_partitions::RingPartitionsFile;
 use super::rings::ring_path;
-use super::scan::{self, InRing, ReadBytes, RingDamage, ScannedRing, Trust};
+use super::scan::{self, RingDamage, ScannedRing};
 use super::slots::SlotsError;
 use super::synced_ends::{SyncedEnds, SyncedEndsFile};
 use crate::recovery::recover::LostEntries;

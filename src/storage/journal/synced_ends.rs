@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BufMut};
 
 use super::block::{put_partition, take_partition};
+use super::prepared_ring::PreparedRing;
 use super::ring::RingId;
-use super::rings::PreparedRing;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::NumberedFrame;

@@ -15,8 +15,9 @@ use bytes::Bytes;
 
 use super::block::BlockBuilder;
 use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
+use super::prepared_ring::PreparedRing;
 use super::ring::{BlockSequence, HEADER_BYTES, RING_BYTES_MIN, Ring, RingPlace};
-use super::rings::{self, PreparedRing, ring_path};
+use super::rings::{self, ring_path};
 use super::slots::ACK_BUFFER_VERSION;
 use super::stored::{JournalError, StoredJournal};
 use super::synced_ends::SyncedEndsFile;

@@ -3,10 +3,13 @@ use std::fs;
 use super::*;
 use crate::checkpoint::{CHECKPOINT_FILE, CheckpointDamage};
 use crate::journal::overlay::PartitionOverlay;
-use crate::recovery::recover::{Recovered, RecoveryRules};
-use crate::recovery::truncation::{self, log_path};
+use crate::problem::Fault as VerifyFault;
+use crate::recovery::recover::Recovered;
+use crate::recovery::rules::RecoveryRules;
+use crate::recovery::{truncation, truncation_error};
+use crate::segment::segment_name::log_path;
 use crate::shorthands::recover;
-use crate::verify::{Fault as VerifyFault, verify_partition};
+use crate::verify::verify_partition;
 use corelog_base::model::{
     LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId,
 };
@@ -148,7 +151,9 @@ fn an_interrupted_reset_leaves_a_prefix_of_the_log_or_is_complete() {
             recovered(dir.path());
             let reset = || {
                 truncation::reset(dir.path(), &start_at(9))?;
-                Ok::<_, truncation::TruncationError>(recover(dir.path(), PARTITION, &RULES).is_ok())
+                Ok::<_, truncation_error::TruncationError>(
+                    recover(dir.path(), PARTITION, &RULES).is_ok(),
+                )
             };
             let (result, has_met) = planned::with(at, fault, reset);
             let local = local_offsets(dir.path());

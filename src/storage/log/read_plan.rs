@@ -11,14 +11,14 @@ use crate::index::offset_index::OffsetIndexEntry;
 use crate::index::segment_indexes::floor_by_time;
 use crate::reading::batch_selection::{Selection, Wanted, select};
 use crate::reading::byte_run::ByteRun;
-use crate::reading::newest_record::NewestOf;
 use crate::reading::read_steps::ReadSteps;
 use crate::segment::sealed_segment::SealedSegment;
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::planted::Planted;
 
-use super::{Log, SegmentKey};
+use super::{Log, SegmentView};
 
 /// Where to find the bytes that a reader has asked for.
 pub enum ReadPlan {
@@ -126,6 +126,29 @@ pub struct SegmentView {
     pub path: PathBuf,
     pub floor: Floor,
     pub readable: Readable,
+}
+
+/// One segment's largest timestamp, or how to find it.
+pub enum NewestOf {
+    /// The whole segment is visible, and this is its largest timestamp.
+    Whole(TimestampMs),
+    /// The segment's largest timestamp may be in a part that is not visible. So the visible part is scanned, starting at `from`. `newest` is
+    /// the largest timestamp that is known without the scan.
+    Part {
+        view: Box<SegmentView>,
+        from: Offset,
+        newest: TimestampMs,
+    },
+}
+
+impl NewestOf {
+    /// The segment that must be read, if any.
+    pub fn key(&self) -> Option<SegmentKey> {
+        match self {
+            Self::Whole(_) => None,
+            Self::Part { view, .. } => Some(view.key),
+        }
+    }
 }
 
 impl Log {

@@ -7,10 +7,11 @@ use crate::appender::{TailWrite, Urgency, WriteId};
 use crate::journal::block::BlockBuilder;
 use crate::marks::{JournalRange, Reach, SyncPlan};
 use crate::reading::byte_run::ByteRun;
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::reached::Reached;
 
-use super::{Log, SegmentKey};
+use super::Log;
 
 /// The bytes of a log for one journal entry.
 pub struct JournalPart {

@@ -5,6 +5,8 @@
 //! Runs on: the core that owns the partition.
 //! After a crash: the state is rebuilt from the snapshot of the last checkpoint and the batches after it.
 
+pub mod expiry;
+pub mod latest_state;
 pub mod producer_snapshot;
 pub mod producer_state;
 pub mod roll_snapshot;

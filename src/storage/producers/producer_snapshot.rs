@@ -7,8 +7,8 @@ use smallvec::SmallVec;
 use crate::directory::partition_files::PartitionFiles;
 use crate::producers::producer_state::FOLLOWED_PRODUCERS_MAX;
 use crate::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
-use crate::transactions::aborted_index::{AbortedIndex, IndexDigest};
-use crate::transactions::index_file::{self, TransactionIndexDamage};
+use crate::transactions::aborted_index::{self, AbortedIndex, IndexDigest};
+use crate::transactions::index_file::TransactionIndexDamage;
 use crate::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
@@ -178,7 +178,7 @@ pub fn read(
 ) -> Result<Result<ProducerState, SnapshotDamage>, FileError> {
     read_with(dir, offset, now_ns, |digest| {
         let files = PartitionFiles::list_names(dir)?;
-        index_file::load(dir, &files, BTreeMap::new(), digest, offset)
+        aborted_index::load(dir, &files, BTreeMap::new(), digest, offset)
     })
 }
 
@@ -232,8 +232,9 @@ impl BatchRow {
 
 #[cfg(test)]
 mod tests {
-    use super::super::producer_state::{ProducerBatch, Verdict};
+    use super::super::producer_state::Verdict;
     use super::*;
+    use crate::producers::stored_batches::ProducerBatch;
 
     fn batch(producer: i64, first: i32) -> ProducerBatch {
         ProducerBatch {

@@ -1,7 +1,8 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::producers::stored_batches;
+use crate::producers::expiry::Expiry;
+use crate::producers::stored_batches::{self, ProducerBatch};
 use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{
@@ -24,41 +25,6 @@ const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 /// How long a client may still retry a batch. Clients give up sooner by default
 /// (`delivery.timeout.ms`).
 const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
-
-/// What is needed to decide whether a producer has expired: the wall clock, the monotonic clock, and `producer.id.expiration.ms`.
-#[derive(Clone, Copy, Debug)]
-pub struct Expiry {
-    pub now: TimestampMs,
-    pub now_ns: u64,
-    pub after_ms: u64,
-}
-
-/// The idempotence fields of a batch (KIP-98).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProducerBatch {
-    pub producer_id: ProducerId,
-    pub epoch: ProducerEpoch,
-    pub first_sequence: Sequence,
-    pub last_sequence: Sequence,
-}
-
-impl ProducerBatch {
-    /// Returns `None` if the producer is not idempotent, or if the batch is a transaction marker, which has no sequence.
-    pub fn of(header: &RecordBatchHeader) -> Option<Self> {
-        if !header.producer_id.is_some()
-            || header.base_sequence.0 < 0
-            || header.attributes.is_control()
-        {
-            return None;
-        }
-        Some(Self {
-            producer_id: header.producer_id,
-            epoch: header.producer_epoch,
-            first_sequence: header.base_sequence,
-            last_sequence: header.base_sequence.plus(header.last_offset_delta),
-        })
-    }
-}
 
 /// The result of the sequence check on an idempotent producer's batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,17 +12,15 @@ use std::path::{Path, PathBuf};
 
 use super::producer_snapshot::{self, SnapshotDamage};
 use super::producer_state::ProducerState;
+use crate::directory::file_names::roll_name;
 use crate::directory::partition_files::PartitionFiles;
 use crate::leader_epochs::LeaderEpochs;
-use crate::local_start::LocalStart;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::{atomic_file, fault_point};
-
-const SUFFIX: &str = ".roll";
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLRS",
@@ -68,27 +66,6 @@ pub fn read(
     Ok(body.and_then(|body| Some(body.strip_prefix(&expected)?.to_vec())))
 }
 
-/// The newest stored producer state below `end` and its offset, from which a replay of the log can continue. Without a usable `.roll` file,
-/// that is the state at `base`, the base offset of the first local segment. Does blocking I/O.
-pub fn latest_below(
-    dir: &Path,
-    base: Offset,
-    end: Offset,
-    epochs: &LeaderEpochs,
-    now_ns: u64,
-) -> Result<(Offset, ProducerState), FileError> {
-    let files = PartitionFiles::list_names(dir)?;
-    for &offset in files.roll_snapshots.range(base..end).rev() {
-        let snapshot = read(dir, offset, epochs)?;
-        if let Some(Ok(state)) = snapshot.map(|bytes| restore(&bytes, offset, now_ns)) {
-            return Ok((offset, state));
-        }
-    }
-    let evicted = LocalStart::read_intact(dir, &files)?.filter(|start| start.offset == base);
-    let state = evicted.map(|start| start.producer_state(now_ns));
-    Ok((base, state.unwrap_or_default()))
-}
-
 /// Decodes a producer snapshot whose `offset` is at or below the high watermark. The result has an empty aborted-transaction index.
 pub fn restore(
     snapshot: &[u8],
@@ -124,18 +101,8 @@ pub(crate) fn remove_unless(
     unwanted.try_for_each(|offset| remove(dir, *offset))
 }
 
-/// Parses the offset in the name of a `.roll` file. `None` for any other file.
-pub(crate) fn parse_name(name: &str) -> Option<Offset> {
-    let offset = Offset(name.strip_suffix(SUFFIX)?.parse().ok()?);
-    (name_of(offset) == name).then_some(offset)
-}
-
-pub(crate) fn name_of(offset: Offset) -> String {
-    format!("{:020}{SUFFIX}", offset.0)
-}
-
 fn path_of(dir: &Path, offset: Offset) -> PathBuf {
-    dir.join(name_of(offset))
+    dir.join(roll_name(offset))
 }
 
 fn last_epoch(epochs: &LeaderEpochs, offset: Offset) -> LeaderEpoch {

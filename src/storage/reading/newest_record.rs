@@ -1,6 +1,6 @@
 //! Finds the largest record timestamp in the part of a log that is visible to the reader.
 
-use crate::log::{Floor, SegmentKey, SegmentRead, SegmentView};
+use crate::log::{Floor, NewestOf, SegmentRead, SegmentView};
 use crate::reading::batch_selection::Wanted;
 use crate::reading::read_ahead::ReadAhead;
 use crate::reading::reader::{ReadError, read_batches};
@@ -11,29 +11,6 @@ use corelog_base::record::DecompressionLimits;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::RecordReader;
 use corelog_io::executor;
-
-/// One segment's largest timestamp, or how to find it.
-pub enum NewestOf {
-    /// The whole segment is visible, and this is its largest timestamp.
-    Whole(TimestampMs),
-    /// The segment's largest timestamp may be in a part that is not visible. So the visible part is scanned, starting at `from`. `newest` is
-    /// the largest timestamp that is known without the scan.
-    Part {
-        view: Box<SegmentView>,
-        from: Offset,
-        newest: TimestampMs,
-    },
-}
-
-impl NewestOf {
-    /// The segment that must be read, if any.
-    pub fn key(&self) -> Option<SegmentKey> {
-        match self {
-            Self::Whole(_) => None,
-            Self::Part { view, .. } => Some(view.key),
-        }
-    }
-}
 
 /// The largest timestamp of the records in `start..below`, or `NONE` if no record has one. Relies on the batch headers, except for the
 /// batches whose base offsets are in `misleading`: their headers claim too late a timestamp, so their records are read.

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::log::{LogId, SegmentKey};
 use crate::reading::descriptor_queue::DescriptorQueue;
 use crate::reading::descriptor_queue::OPEN_FILE_RETRY_MS;
 use crate::reading::retired_files::{Retired, RetiredFiles};
+use crate::segment::segment_key::{LogId, SegmentKey};
 use corelog_base::model::Offset;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};

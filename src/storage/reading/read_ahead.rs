@@ -16,11 +16,12 @@ use smallvec::SmallVec;
 
 use crate::cache::{Block, BlockKey, Cache, Retention};
 use crate::index::segment_indexes::SegmentIndexes;
-use crate::log::{Floor, SegmentKey};
+use crate::log::Floor;
 use crate::reading::byte_run::ByteRun;
 use crate::reading::loaded_indexes::LoadedIndexes;
 use crate::reading::open_files::{OpenFiles, SegmentFile};
 use crate::segment::sealed_segment::SealedSegment;
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
@@ -381,7 +382,7 @@ fn part_to_load(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::LogId;
+    use crate::segment::segment_key::LogId;
     use corelog_base::model::Offset;
 
     const BLOCK: u64 = READ_BLOCK_BYTES as u64;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashSet;
 
-use crate::log::{LogId, SegmentKey};
+use crate::segment::segment_key::{LogId, SegmentKey};
 
 /// A segment file, or all files of a log, that must not be opened again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -10,8 +10,9 @@
 
 use std::path::Path;
 
-use super::truncation::{log_path, truncate_file};
+use super::truncation::truncate_file;
 use crate::producers::producer_state::ProducerState;
+use crate::segment::segment_name::log_path;
 use corelog_base::model::{
     CoordinatorEpoch, LeaderEpoch, LogMark, Marker, Offset, TimestampMs, TransactionOutcome,
 };

@@ -13,11 +13,13 @@ pub(super) mod recovered;
 mod recovery_start;
 pub mod reopen;
 mod replay;
+pub mod rules;
 mod salvage;
 pub mod scan;
 pub mod sealed_scan;
 mod transaction_rewind;
 pub mod truncation;
+pub mod truncation_error;
 
 pub use recovery_start::Distrust;
 mod unfinished;

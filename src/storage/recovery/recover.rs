@@ -18,6 +18,8 @@ pub use super::recovered::{
     TruncationReason,
 };
 use super::replay::Replay;
+use super::rules::RecoveryRules;
+pub use super::salvage::damaged_log::LostEntries;
 use super::scan::{ScanEnd, ScanStop};
 use super::truncation;
 use super::unfinished::{ends_at_damage, ends_inside_batch};
@@ -40,19 +42,8 @@ mod new_point;
 mod reading;
 mod table;
 
-pub use super::salvage::LostEntries;
 pub use damage::Repair;
 use damage::Tail;
-
-#[derive(Clone, Copy, Debug)]
-pub struct RecoveryRules {
-    /// `index.interval.bytes`
-    pub index_interval_bytes: u64,
-    /// The current time on the monotonic clock. Every producer that recovery finds counts as last seen at this time.
-    pub now_ns: u64,
-    /// Whether a log may end below its recovery point. If not, recovery fails and leaves such a log as it is, so a retry gets the same result.
-    pub may_lack_synced: bool,
-}
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 
-use super::recover::RecoveryRules;
+use super::rules::RecoveryRules;
 use super::scan::ScanStart;
 use crate::checkpoint::{CheckpointDamage, RecoveryPoint};
 use crate::directory::partition_files::PartitionFiles;

@@ -3,8 +3,9 @@
 
 use std::path::Path;
 
-use super::recover::{ActiveSegmentInfo, Recovered, RecoveryRules};
+use super::recover::{ActiveSegmentInfo, Recovered};
 use super::recovery_start::RecoveryStart;
+use super::rules::RecoveryRules;
 use crate::checkpoint::PartitionCheckpoint;
 use crate::directory::partition_files::PartitionFiles;
 use crate::leader_epochs::LeaderEpochs;

@@ -6,17 +6,18 @@ use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
 
-use super::recover::{RecoveryRules, SealedSegmentInfo};
+use super::recover::SealedSegmentInfo;
 use super::recovery_start::RecoveryStart;
+use super::rules::RecoveryRules;
 use super::scan::{ScanEnd, ScanStart, ScanStop, scan_file};
 use super::sealed_scan::scan_sealed;
-use super::truncation::log_path;
 use crate::checkpoint::RecoveryPoint;
 use crate::directory::partition_files::{PartitionFiles, written_at};
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::IndexTail;
 use crate::leader_epochs::LeaderEpochs;
 use crate::producers::producer_state::ProducerState;
+use crate::segment::segment_name::log_path;
 use corelog_io::file_error::FileError;
 
 /// The result of scanning a log forward from a `RecoveryStart`. The scan truncates and removes nothing. It writes only the indexes of

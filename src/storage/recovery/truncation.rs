@@ -10,25 +10,27 @@
 //!
 //! An interrupted truncation always leaves a prefix of the original log. The next truncation completes the work.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustc_hash::FxHashMap;
 
 use crate::checkpoint::{CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use crate::cleaner::{self, swap};
+use crate::directory::file_names::LOCAL_START_FILE;
 use crate::directory::partition_files::{self, PartitionFiles};
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::{self, IndexTail};
 use crate::index::offset_index::SegmentEnd;
 use crate::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
-use crate::local_start::{LOCAL_START_FILE, LocalStart};
-use crate::producers::producer_state::{ProducerBatch, ProducerState};
-use crate::producers::stored_batches;
+use crate::local_start::LocalStart;
+use crate::producers::producer_state::ProducerState;
+use crate::producers::stored_batches::{self, ProducerBatch};
 use crate::producers::{producer_snapshot, roll_snapshot};
 use crate::recovery::sealed_scan::has_compaction_gaps;
 use crate::recovery::transaction_rewind::rewind;
-use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, spare_file};
+use crate::recovery::truncation_error::TruncationError;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, log_path, spare_file};
 use crate::segment::segment_table;
 use crate::set_aside::SetAside;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
@@ -48,37 +50,6 @@ pub use tail::TailTruncation;
 const IN_PROGRESS_FILE: &str = "truncating";
 
 const SET_ASIDE_REASON: &str = "the leader lacks these records, which may have been acknowledged";
-
-#[derive(Debug, thiserror::Error)]
-pub enum TruncationError {
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("cannot truncate {} to offset {to}: the log starts at offset {log_start_offset}", path.display())]
-    BelowStart {
-        path: PathBuf,
-        to: Offset,
-        log_start_offset: Offset,
-    },
-    #[error("cannot truncate {}: the batch at position {position} is damaged", path.display())]
-    NoBatch {
-        path: PathBuf,
-        position: FilePosition,
-    },
-    #[error("cannot truncate {} to offset {to}, where no transaction is open: the leader has verified its log only from offset {verified_from}", path.display())]
-    BelowVerified {
-        path: PathBuf,
-        to: Offset,
-        verified_from: Offset,
-    },
-    #[error("cannot read the transactions in {}: the log is damaged at offset {from}", path.display())]
-    Damaged { path: PathBuf, from: Offset },
-    /// The checkpoint is damaged, so the truncation cannot be planned.
-    #[error("{}: {damage}", path.display())]
-    Checkpoint {
-        path: PathBuf,
-        damage: CheckpointDamage,
-    },
-}
 
 /// The topic configs and the facts about the leader's log that a truncation needs.
 #[derive(Clone, Copy, Debug)]
@@ -556,8 +527,4 @@ pub(super) fn truncate_file(path: &Path, end: FilePosition) -> Result<(), FileEr
     let file = file.map_err(FileError::of("open", path))?;
     fault_point::change(|| file.set_len(end.0)).map_err(FileError::of("truncate", path))?;
     fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, path))
-}
-
-pub(crate) fn log_path(dir: &Path, segment: Offset) -> PathBuf {
-    dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string())
 }

@@ -10,6 +10,7 @@ pub mod active_segment;
 pub mod next_segment;
 pub mod sealed_segment;
 pub mod sealed_segments;
+pub mod segment_key;
 pub mod segment_name;
 pub mod segment_table;
 pub mod segment_times;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::index::offset_index::SegmentEnd;
 use crate::index::segment_indexes::SegmentIndexes;
-use crate::log::{LogId, SegmentKey};
+use crate::segment::segment_key::{LogId, SegmentKey};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::event::Event;

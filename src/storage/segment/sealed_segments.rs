@@ -12,10 +12,10 @@ use std::rc::Rc;
 
 use crate::cleaner::segment_group::SegmentGroup;
 use crate::index::index_files::IndexTail;
-use crate::log::SegmentKey;
 use crate::producers::roll_snapshot::RollSnapshot;
 use crate::retention::{AgeBasis, Due, RetentionRules, SegmentAge};
 use crate::segment::sealed_segment::SealedSegment;
+use crate::segment::segment_key::SegmentKey;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 /// A segment whose last write has completed. Sealing truncates its file to the exact length and stores its indexes.

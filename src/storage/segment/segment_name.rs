@@ -1,6 +1,8 @@
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 use corelog_base::model::Offset;
+use corelog_io::dir;
 
 /// Kafka's names are 20 digits wide, so that they sort as their offsets do.
 const DIGITS: usize = 20;
@@ -105,6 +107,10 @@ pub fn is_leftover(name: &str) -> bool {
     [DELETED_SUFFIX, UNFINISHED_SUFFIX, CLEANED_SUFFIX]
         .iter()
         .any(|suffix| name.ends_with(suffix))
+}
+
+pub(crate) fn log_path(dir: &Path, segment: Offset) -> PathBuf {
+    dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string())
 }
 
 #[cfg(test)]

@@ -9,21 +9,20 @@ use std::path::Path;
 use rkyv::rancor;
 
 use crate::checkpoint::PartitionCheckpoint;
+use crate::directory::file_names::SEGMENT_TABLE_FILE;
 use crate::index::time_index::TimeIndexEntry;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log::Log;
 use crate::producers::producer_snapshot;
 use crate::recovery::recovered::{Recovered, SealedSegmentInfo};
-use crate::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+use crate::transactions::aborted_index::AbortedIndex;
+use crate::transactions::aborted_transaction::AbortedTransaction;
 use crate::transactions::index_file;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, dir, fs};
-
-/// Releases up to 0.3.0 would change segments without removing the table. The suffix makes them delete it when they start.
-pub const SEGMENT_TABLE_FILE: &str = "segment-table.tmp";
 
 /// A log with fewer sealed segments has no table, and each start checks the ends of all its indexes.
 pub const SEGMENTS_MIN: usize = 16;

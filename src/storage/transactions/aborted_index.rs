@@ -2,19 +2,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use std::path::Path;
 
-use crate::transactions::index_file::{self, IndexChanges};
-use corelog_base::model::{Offset, ProducerId};
+use crate::directory::partition_files::PartitionFiles;
+use crate::transactions::aborted_transaction::AbortedTransaction;
+use crate::transactions::index_file::{
+    self, FileSummary, IndexChanges, SavedFiles, TransactionIndexDamage, listed, path_of, read,
+};
+use corelog_base::model::Offset;
 use corelog_io::checksum_frame::checksum;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AbortedTransaction {
-    pub producer_id: ProducerId,
-    pub first_offset: Offset,
-    pub marker_offset: Offset,
-    /// The last stable offset after this marker: no transaction that ends later starts below this offset.
-    pub stable_offset: Offset,
-}
+use corelog_io::file_error::FileError;
 
 /// A digest of the aborted-transaction index, stored in the producer snapshot. Kafka's `.txnindex` format has no checksum, and a lost entry
 /// would expose aborted records.
@@ -26,24 +23,6 @@ pub struct IndexDigest {
     /// The sum of the entries' checksums.
     pub sum: u64,
 }
-
-/// Identifies the content of one `.txnindex` file. Entries are only appended or removed, so equal summaries mean equal entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FileSummary {
-    count: usize,
-    last_marker: Offset,
-}
-
-impl FileSummary {
-    /// A file that must be rewritten or removed.
-    const OUTDATED: Self = Self {
-        count: 0,
-        last_marker: Offset::UNKNOWN,
-    };
-}
-
-/// The `.txnindex` files on disk, by the base offset in their names.
-pub type SavedFiles = BTreeMap<Offset, FileSummary>;
 
 /// A log's aborted-transaction index. All of it is in memory, at 32 bytes per transaction. Retention and compaction remove entries.
 #[derive(Clone, Debug, Default)]
@@ -251,4 +230,29 @@ impl AbortedIndex {
 
 fn checksum_of(entry: &AbortedTransaction) -> u64 {
     checksum(&[&index_file::encode(entry)]).into()
+}
+
+/// Loads the aborted-transaction index below `end`, and checks it against `digest` from the producer snapshot there. The files in
+/// `known` are not read. Does blocking I/O.
+pub(crate) fn load(
+    dir: &Path,
+    files: &PartitionFiles,
+    mut known: BTreeMap<Offset, Vec<AbortedTransaction>>,
+    digest: IndexDigest,
+    end: Offset,
+) -> Result<Result<AbortedIndex, TransactionIndexDamage>, FileError> {
+    let mut contents = Vec::new();
+    if digest.count > 0 {
+        for base_offset in listed(files) {
+            if let Some(entries) = known.remove(&base_offset) {
+                contents.push((base_offset, entries));
+                continue;
+            }
+            match read(&path_of(dir, base_offset))? {
+                Ok(entries) => contents.push((base_offset, entries)),
+                Err(damage) => return Ok(Err(damage)),
+            }
+        }
+    }
+    Ok(AbortedIndex::restored(contents, digest, end).ok_or(TransactionIndexDamage::Mismatch))
 }

@@ -9,9 +9,7 @@ use std::path::{Path, PathBuf};
 
 use crate::directory::partition_files::PartitionFiles;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::transactions::aborted_index::{
-    AbortedIndex, AbortedTransaction, IndexDigest, SavedFiles,
-};
+use crate::transactions::aborted_transaction::AbortedTransaction;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_io::atomic_file;
 use corelog_io::bad_sectors;
@@ -31,6 +29,24 @@ pub enum TransactionIndexDamage {
     #[error("the .txnindex files do not have the entries that the producer snapshot counts")]
     Mismatch,
 }
+
+/// Identifies the content of one `.txnindex` file. Entries are only appended or removed, so equal summaries mean equal entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileSummary {
+    pub(super) count: usize,
+    pub(super) last_marker: Offset,
+}
+
+impl FileSummary {
+    /// A file that must be rewritten or removed.
+    pub(super) const OUTDATED: Self = Self {
+        count: 0,
+        last_marker: Offset::UNKNOWN,
+    };
+}
+
+/// The `.txnindex` files on disk, by the base offset in their names.
+pub type SavedFiles = BTreeMap<Offset, FileSummary>;
 
 /// The changes that a checkpoint makes to the index files.
 #[derive(Debug, Default)]
@@ -113,32 +129,7 @@ pub fn listed(files: &PartitionFiles) -> impl Iterator<Item = Offset> {
     indexes.map(|name| name.base_offset)
 }
 
-/// Loads the aborted-transaction index below `end`, and checks it against `digest` from the producer snapshot there. The files in
-/// `known` are not read. Does blocking I/O.
-pub(crate) fn load(
-    dir: &Path,
-    files: &PartitionFiles,
-    mut known: BTreeMap<Offset, Vec<AbortedTransaction>>,
-    digest: IndexDigest,
-    end: Offset,
-) -> Result<Result<AbortedIndex, TransactionIndexDamage>, FileError> {
-    let mut contents = Vec::new();
-    if digest.count > 0 {
-        for base_offset in listed(files) {
-            if let Some(entries) = known.remove(&base_offset) {
-                contents.push((base_offset, entries));
-                continue;
-            }
-            match read(&path_of(dir, base_offset))? {
-                Ok(entries) => contents.push((base_offset, entries)),
-                Err(damage) => return Ok(Err(damage)),
-            }
-        }
-    }
-    Ok(AbortedIndex::restored(contents, digest, end).ok_or(TransactionIndexDamage::Mismatch))
-}
-
-fn path_of(dir: &Path, base_offset: Offset) -> PathBuf {
+pub(super) fn path_of(dir: &Path, base_offset: Offset) -> PathBuf {
     dir.join(SegmentFileName::new(base_offset, SegmentFileKind::TransactionIndex).to_string())
 }
 

@@ -7,6 +7,7 @@
 //! append writes no other file. If the index files do not match the producer snapshot, recovery reads the whole log.
 
 pub mod aborted_index;
+pub mod aborted_transaction;
 pub mod index_check;
 pub mod index_file;
 pub(crate) mod marker_reader;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use crate::producers::producer_state::Expiry;
-use crate::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+use crate::producers::expiry::Expiry;
+use crate::transactions::aborted_index::AbortedIndex;
+use crate::transactions::aborted_transaction::AbortedTransaction;
 use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs,
     TransactionOutcome,

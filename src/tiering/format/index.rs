@@ -16,7 +16,7 @@ use corelog_base::model::{FilePosition, Offset, ProducerId, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_storage::leader_epochs::LeaderEpochs;
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 use super::fields::{
     Damage, expect_id, frame_bytes, put_epochs, put_id, put_list, take_epochs, take_list,

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use corelog_base::model::{LeaderEpoch, Offset, ProducerId, TimestampMs, TopicName};
 use corelog_base::record::RecordBatchHeader;
 use corelog_storage::retention::{RetentionRules, SegmentAge};
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 use super::*;
 use crate::key::ObjectId;

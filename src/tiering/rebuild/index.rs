@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use corelog_base::model::{Marker, Offset, ProducerId, TransactionOutcome};
 use corelog_base::record::RecordBatchHeader;
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
 use super::{Inventory, Rebuild};
 use crate::error::{StoreError, unless_lost};
 use crate::format::{Damage, SegmentEntry, SegmentIndex, SegmentIndexBuilder};
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 impl Rebuild<'_> {
     /// Rebuilds the index, and returns it with the encoded index object. That object keeps the stored producer snapshot if it is still readable,

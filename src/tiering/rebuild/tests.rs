@@ -9,12 +9,12 @@ use corelog_base::record::crc::crc32c_append;
 use corelog_base::record::header::CRC_COVERS_FROM;
 use corelog_base::record::{RecordBatchHeader, marker};
 use corelog_metadata::ClusterId;
-use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
 use super::*;
 use crate::format::tests::topic;
 use crate::restore::{Missing, PartitionRestore, Remark, Stores};
 use crate::{ObjectId, SegmentEntry, SegmentIndexBuilder, SimulatedStore, fresh_id};
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 fn id(sequence: u64, epoch: i32) -> ObjectId {
     fresh_id(LeaderEpoch(epoch), sequence)

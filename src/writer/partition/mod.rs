@@ -33,7 +33,7 @@ use corelog_io::disk::DiskError;
 use corelog_io::event::Event;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ring::BlockSequence;
-use corelog_storage::log::LogId;
+use corelog_storage::segment::segment_key::LogId;
 use newest_page::NewestPage;
 use places::Places;
 use preparation::Preparation;

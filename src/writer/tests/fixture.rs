@@ -28,11 +28,13 @@ use corelog_storage::cache::{Cache, CacheBudget};
 use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::journal::rings;
 use corelog_storage::journal::stored::StoredJournal;
-use corelog_storage::log::{Log, LogId, LogSettings};
+use corelog_storage::log::{Log, LogSettings};
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
-use corelog_storage::recovery::recover::{FoundLog, RecoveryRules};
+use corelog_storage::recovery::recover::FoundLog;
+use corelog_storage::recovery::rules::RecoveryRules;
 use corelog_storage::segment::active_segment::RollRules;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_storage::shorthands::recover;
 

@@ -14,7 +14,7 @@ use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::{Codec, RecordBatchHeader};
 use corelog_io::executor::block_on;
 use corelog_storage::checkpoint::CHECKPOINT_FILE;
-use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::error::CleaningError;
 use corelog_storage::cleaner::offset_map::SLOT_BYTES;
 use corelog_storage::cleaner::swap::{Step, Swap};
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;

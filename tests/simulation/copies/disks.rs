@@ -13,7 +13,8 @@ use corelog_base::record::RecordBatchHeader;
 use corelog_io::simulation::{Files, NodeId as Host, World};
 use corelog_metadata::Partition;
 use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
-use corelog_storage::local_start::{LOCAL_START_FILE, LocalStart};
+use corelog_storage::directory::file_names::LOCAL_START_FILE;
+use corelog_storage::local_start::LocalStart;
 use corelog_storage::scrub_files::DAMAGE_FILE;
 
 use super::history::BatchId;

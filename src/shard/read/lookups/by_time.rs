@@ -12,13 +12,14 @@ use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::DecompressionLimits;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_storage::log::{Log, ReadPlan, SegmentKey};
+use corelog_storage::log::{Log, NewestOf, ReadPlan};
 use corelog_storage::reading::batch_selection::Wanted;
-use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
+use corelog_storage::reading::newest_record::newest_timestamp;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{
     FoundByTime, ReadError, TimestampedOffset, find_by_time, read_batches,
 };
+use corelog_storage::segment::segment_key::SegmentKey;
 
 /// A batch is misleading if its header's max timestamp is later than that of all its readable records. A MAX_TIMESTAMP lookup that meets more
 /// than this many such batches returns no record.

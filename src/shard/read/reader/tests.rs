@@ -1,8 +1,8 @@
 use super::*;
 use crate::test_shard::TestShard;
 use corelog_base::model::Offset;
-use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::retired_files::Retired;
+use corelog_storage::segment::segment_key::SegmentKey;
 use futures_lite::future;
 
 #[test]

@@ -16,7 +16,7 @@ use corelog_base::record::header::{CRC_COVERS_FROM, RecordBatchHeader};
 use corelog_io::disk::DiskError;
 use corelog_io::executor;
 use corelog_storage::cleaner::cleaned_file::CleanedFile;
-use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::error::CleaningError;
 
 #[derive(Debug)]
 pub(super) enum NotRebuilt {

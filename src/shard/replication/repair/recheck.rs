@@ -12,7 +12,7 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_storage::log::SegmentKey;
+use corelog_storage::segment::segment_key::SegmentKey;
 use corelog_writer::Background;
 
 /// The pause between two checks of a segment doubles, because a bad sector can take seconds to fail.

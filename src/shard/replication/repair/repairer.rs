@@ -30,10 +30,10 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
-use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::error::CleaningError;
 use corelog_storage::cleaner::segment_group::SegmentGroup;
-use corelog_storage::log::LogId;
 use corelog_storage::scrub_files;
+use corelog_storage::segment::segment_key::LogId;
 use corelog_storage::set_aside::SetAside;
 use corelog_writer::Background;
 

@@ -19,8 +19,8 @@ use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::{blocking, executor};
-use corelog_storage::log::SegmentKey;
 use corelog_storage::scrub_files;
+use corelog_storage::segment::segment_key::SegmentKey;
 
 /// The pause when no log of a pass can be read, because each is not open or lacks a resource. After `PASS_PAUSE_MIN` of that, the pass ends.
 const ALL_POSTPONED_PAUSE: Duration = Duration::from_millis(250);

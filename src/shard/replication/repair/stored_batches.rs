@@ -12,8 +12,8 @@ use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
 use corelog_io::disk::{DiskError, OpenMode, read_marking_bad_sectors};
-use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::open_files::SegmentFile;
+use corelog_storage::segment::segment_key::SegmentKey;
 
 /// No checksum covers a batch's length, so a larger batch is checked block by block before it is held in memory.
 const UNCHECKED_BYTES_MAX: usize = 4 * READ_BLOCK_BYTES;

@@ -15,7 +15,7 @@ use corelog_io::blocking;
 use corelog_partition::recovery::bounds;
 use corelog_peer::shard_call::{REPAIR_PIECE_BYTES_MAX, RepairPiece, RepairRead};
 use corelog_storage::cleaner;
-use corelog_storage::log::LogId;
+use corelog_storage::segment::segment_key::LogId;
 
 /// The most bytes that one read returns, unless its first batch is larger.
 const RUN_BYTES_MAX: usize = 4 * REPAIR_PIECE_BYTES_MAX;

@@ -7,7 +7,7 @@ use corelog_base::model::{ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
 use corelog_partition::recovery::standing;
 use corelog_partition::replica::ProducerRefusal;
-use corelog_storage::producers::producer_state::ProducerBatch;
+use corelog_storage::producers::stored_batches::ProducerBatch;
 
 impl Intake {
     /// Notes the sequence of an unknown producer's batch, which need not be valid.

@@ -11,21 +11,24 @@
 //! After a crash: it changes no file.
 
 pub mod orphans;
+pub(super) mod salvaged;
 mod search;
 mod summarized;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::block::{Block, CRC_BYTES, Entry, HEAD_BYTES, MAGIC};
+use super::block::{Block, CRC_BYTES, HEAD_BYTES, MAGIC};
 use super::damaged_block::DamagedBlock;
+use super::read_bytes::InRing;
+use super::recent_summaries::REPEATS_MAX;
 use super::ring::{BlockSequence, HEADER_BYTES, RingHeader};
-use super::scan::{InRing, Trust};
-use super::summary::{REPEATS_MAX, Summary};
+use super::summary::Summary;
 use super::window::Window;
+use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
-use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
+use salvaged::{LostBytes, Salvaged};
 use search::{BlockEnd, Search};
 
 /// A range of consecutive journal blocks, and their positions in the ring file.
@@ -47,58 +50,6 @@ impl Span {
             block: self.blocks.start,
             position: FilePosition(self.positions.start),
         }
-    }
-}
-
-/// A part of a damaged append entry that can still be replayed. An empty piece only marks the start or the end of that entry.
-#[derive(Clone, Copy, Debug)]
-pub struct Piece {
-    pub len_bytes: usize,
-    pub trust: Trust,
-    pub log_end: Option<Offset>,
-}
-
-/// Acknowledged journal bytes that are lost, and whose record offsets are unknown.
-#[derive(Clone, Copy, Debug)]
-pub struct LostBytes {
-    /// The last journal block that may have held the lost bytes.
-    pub block: BlockSequence,
-    /// The partition of the lost bytes. `None` if they may belong to any partition in this ring file.
-    pub partition: Option<TopicPartition>,
-    pub size_bytes: u64,
-}
-
-#[derive(Debug, Default)]
-pub struct Salvaged {
-    /// The salvaged entries, in the order in which they were written.
-    pub entries: Vec<(InRing, Entry<Piece>)>,
-    pub lost: Vec<LostBytes>,
-    pub unowned: Vec<orphans::Unowned>,
-}
-
-/// An append entry in a damaged journal block.
-#[derive(Clone, Copy)]
-struct Append {
-    partition: TopicPartition,
-    segment: Offset,
-    position: FilePosition,
-    /// Where the entry's first appended byte lies in the ring file.
-    place: InRing,
-}
-
-impl Salvaged {
-    fn keep(&mut self, append: Append, bytes: Range<usize>, trust: Trust, log_end: Option<Offset>) {
-        let entry = Entry::Append {
-            partition: append.partition,
-            segment: append.segment,
-            position: append.position.plus(bytes.start as u64),
-            bytes: Piece {
-                len_bytes: bytes.len(),
-                trust,
-                log_end,
-            },
-        };
-        self.entries.push((append.place.plus(bytes.start), entry));
     }
 }
 

@@ -7,20 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Append, Salvaged};
-use crate::journal::block::{ENTRY_HEAD_BYTES, Entry};
-use crate::journal::scan::{InRing, ReadBytes, Trust};
+use crate::journal::entry::{ENTRY_HEAD_BYTES, Entry};
+use crate::journal::read_bytes::{InRing, ReadBytes, Trust};
+use crate::journal::salvage::salvaged::{Append, Salvaged, Unowned};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
-
-/// Journal bytes whose partition is unknown: the range from a lost entry head to the next entry.
-#[derive(Clone, Copy, Debug)]
-pub struct Unowned {
-    pub place: InRing,
-    pub size_bytes: usize,
-    /// The intact batches at the end of this range, if any: their total size, and the offset after their last record.
-    pub orphans: Option<(usize, Offset)>,
-}
 
 /// Works out which partition owns each run of orphans: intact batches whose entry header is lost. It must see all entries of a journal file, in
 /// the order of writing.

@@ -4,10 +4,10 @@
 use std::cell::Cell;
 use std::ops::Range;
 
-use super::orphans::Unowned;
-use super::{Append, LostBytes, Salvaged};
-use crate::journal::block::{CRC_BYTES, ENTRY_HEAD_BYTES, Entry, take_append};
-use crate::journal::scan::{InRing, Trust};
+use super::salvaged::{Append, LostBytes, Salvaged, Unowned};
+use crate::journal::block::{CRC_BYTES, take_append};
+use crate::journal::entry::{ENTRY_HEAD_BYTES, Entry};
+use crate::journal::read_bytes::{InRing, Trust};
 use crate::journal::summary::NO_PARTITION;
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{Offset, TopicPartition};

@@ -1,9 +1,10 @@
 //! Salvages a damaged journal block whose summary (the sizes and CRCs of its batches) has survived. Only bytes that match the summary are
 //! kept. Stale or misdirected bytes do not match, even if they are intact batches.
 
-use super::{Append, Salvaged};
-use crate::journal::block::{ENTRY_HEAD_BYTES, Entry, HEAD_BYTES, REVOKE_BYTES};
-use crate::journal::scan::{InRing, Trust};
+use crate::journal::block::{HEAD_BYTES, REVOKE_BYTES};
+use crate::journal::entry::{ENTRY_HEAD_BYTES, Entry};
+use crate::journal::read_bytes::{InRing, Trust};
+use crate::journal::salvage::salvaged::{Append, Salvaged};
 use crate::journal::summary::{Checksummed, Contents};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::RecordBatchHeader;

@@ -7,10 +7,13 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::directory::partition_files::PartitionFiles;
-use crate::journal::block::{CRC_BYTES, ENTRY_HEAD_BYTES};
+use crate::journal::block::CRC_BYTES;
+use crate::journal::entry::ENTRY_HEAD_BYTES;
+use crate::journal::recent_summaries::RecentSummaries;
 use crate::journal::stored::ReplayTarget;
-use crate::journal::summary::{Checksummed, RecentSummaries};
-use crate::recovery::recover::{Crash, RecoveryRules, Repair, recover_after};
+use crate::journal::summary::Checksummed;
+use crate::recovery::recover::{Crash, Repair, recover_after};
+use crate::recovery::rules::RecoveryRules;
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::{RecordBatchHeader, header};

@@ -5,7 +5,7 @@ use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint};
 use crate::leader_epochs::LeaderEpochs;
 use crate::local_start::LocalStart;
 use crate::recovery::recovery_start::RecoveryStart;
-use crate::recovery::truncation::log_path;
+use crate::segment::segment_name::log_path;
 use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
 use corelog_io::file_error::FileError;

@@ -13,7 +13,7 @@ use crate::producers::producer_state::ProducerState;
 use crate::recovery::recovery_start::RecoveryStart;
 use crate::segment::segment_name::SegmentFileKind;
 use crate::segment::segment_table::{self, NewTable, SegmentTable};
-use crate::transactions::aborted_index::AbortedIndex;
+use crate::transactions::aborted_index::{self, AbortedIndex};
 use crate::transactions::index_file;
 use corelog_base::model::Offset;
 use corelog_io::file_error::FileError;
@@ -129,7 +129,7 @@ impl Recovery<'_> {
                 known.remove(&table.end());
                 known
             });
-            index_file::load(
+            aborted_index::load(
                 self.dir,
                 &self.files,
                 known.unwrap_or_default(),

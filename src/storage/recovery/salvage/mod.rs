@@ -15,8 +15,10 @@
 //! below the recovery point, so replay of the journal (the write-ahead log) no longer writes to it, and the next start salvages the remaining
 //! segments. That start has no producer snapshot, so it aborts each transaction whose marker is still lost.
 
+pub(super) mod damaged_log;
 mod piece;
 mod segment_bytes;
+mod splice;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -25,68 +27,29 @@ mod walk;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::Range;
-use std::path::Path;
 
-use super::crash::Crash;
 use super::long_scans::LongScans;
 use super::scan::ScanStart;
-use super::truncation::log_path;
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap::cleaned_log_path;
-use crate::directory::partition_files::{self, PartitionFiles};
+use crate::directory::partition_files;
 use crate::loss_marks::LossMark;
+use crate::segment::segment_name::log_path;
 use crate::set_aside::SetAside;
-use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TopicPartition};
-use corelog_base::record::RecordBatchHeader;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_io::clock::Clock;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, dir, fault_point};
+use damaged_log::DamagedLog;
 use piece::Piece;
 use segment_bytes::SegmentBytes;
+use splice::{Splice, empty_batch};
 use transactions::Transactions;
 use walk::Walk;
 
 const SET_ASIDE_REASON: &str = "the segment is damaged, and was rewritten with its intact batches";
-
-/// Estimates which offsets a log has used for acknowledged batches that were lost with damaged entries of the journal (the write-ahead log).
-#[derive(Clone, Copy, Debug, Default)]
-pub struct LostEntries {
-    /// The log reached at least this offset.
-    pub(crate) log_end: Offset,
-    /// An upper bound on how many more offsets the log may have used after the last known offset.
-    pub(crate) unknown_count: u64,
-    /// Only entries of the ack buffer are lost, which never has the only copy of an acknowledged marker or of a committed transaction.
-    pub(crate) spares_transactions: bool,
-}
-
-impl LostEntries {
-    pub fn may_include_transactions(self) -> bool {
-        !self.spares_transactions
-    }
-}
-
-/// A log as recovery has found it.
-#[derive(Clone, Copy)]
-pub(super) struct DamagedLog<'a> {
-    pub dir: &'a Path,
-    pub partition: TopicPartition,
-    pub files: &'a PartitionFiles,
-    pub checkpoint: Option<&'a PartitionCheckpoint>,
-    /// The segment table proves a sync below this offset, even if the checkpoint is lost.
-    pub table_end: Offset,
-    pub log_start: Offset,
-    pub crash: Crash,
-    /// Set if the journal may have lost acknowledged bytes of this log. Every bad or missing batch then counts as damage, and not as a torn write.
-    pub lost_entries: Option<LostEntries>,
-}
-
-/// A byte range of a segment file, and the bytes that replace it in the rewritten segment.
-struct Splice {
-    bytes: Range<u64>,
-    with: Vec<u8>,
-}
 
 /// The rewritten segments of a log. They are synced, but not in place yet.
 pub(super) struct Salvage<'a> {
@@ -98,12 +61,6 @@ pub(super) struct Salvage<'a> {
 }
 
 impl<'a> DamagedLog<'a> {
-    /// The offset up to which the log is known to have been synced.
-    pub fn synced_end(self) -> Offset {
-        let point = self.checkpoint.map(|stored| stored.recovery_point.offset);
-        point.unwrap_or(self.table_end).max(self.crash.synced_end())
-    }
-
     /// Whether the log is damaged at or after `from`, and not just torn. Reads little if a torn write is at `from`.
     pub fn is_damaged_after(self, from: ScanStart) -> Result<bool, FileError> {
         let mut walk = Walk::new(self, from)?;
@@ -309,15 +266,4 @@ impl Salvage<'_> {
         }
         Ok(())
     }
-}
-
-/// Encodes a batch without records that spans `offsets`, which must fit into one segment. Returns no bytes if the range is empty.
-fn empty_batch(offsets: Range<Offset>, leader_epoch: LeaderEpoch) -> Vec<u8> {
-    if offsets.is_empty() {
-        return Vec::new();
-    }
-    let count = i32::try_from(offsets.end.since(offsets.start)).expect("they fit into a segment");
-    RecordBatchHeader::filler(offsets.start, count, leader_epoch)
-        .to_array()
-        .to_vec()
 }

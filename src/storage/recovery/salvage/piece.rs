@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::Splice;
+use crate::recovery::salvage::splice::Splice;
 use corelog_base::model::{LeaderEpoch, Marker, Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;
 

@@ -6,17 +6,19 @@ use std::path::PathBuf;
 use super::*;
 use crate::appender::{Appender, Urgency};
 use crate::checkpoint::CHECKPOINT_FILE;
-use crate::recovery::recover::{Recovered, RecoveryError, RecoveryRules};
+use crate::directory::partition_files::PartitionFiles;
+use crate::recovery::recover::{Recovered, RecoveryError};
+use crate::recovery::rules::RecoveryRules;
 use crate::set_aside;
 use crate::shorthands::{recover, recover_only_replica};
 use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
-    TimestampMs, TopicId, TransactionOutcome,
+    TimestampMs, TopicId, TopicPartition, TransactionOutcome,
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::{Attributes, stamp};
-use corelog_base::record::marker;
+use corelog_base::record::{RecordBatchHeader, marker};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::fault_point::planned::{self, Fault};
 use corelog_io::file_error::SYNC_LOG;

@@ -12,11 +12,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::damaged_log::DamagedLog;
 use super::piece::{Hole, LostMarkers};
-use super::{DamagedLog, empty_batch};
+use super::splice::empty_batch;
 use crate::producers::producer_snapshot;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::transactions::aborted_index::AbortedTransaction;
+use crate::transactions::aborted_transaction::AbortedTransaction;
 use crate::transactions::index_file;
 use corelog_base::model::{
     CoordinatorEpoch, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs, TransactionOutcome,

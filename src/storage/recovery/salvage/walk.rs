@@ -13,14 +13,14 @@
 
 use std::collections::BTreeSet;
 
+use super::damaged_log::DamagedLog;
 use super::piece::{Hole, LostMarkers, Piece};
 use super::segment_bytes::{HeaderBytes, SegmentBytes, WINDOW_BYTES};
-use super::{DamagedLog, Splice};
+use super::splice::Splice;
 use crate::flipped_bit::{Crc, FlippedBit};
 use crate::recovery::crash::{Crash, lacks_first_sector, sector_ends};
 use crate::recovery::scan::ScanStart;
-use crate::recovery::truncation::log_path;
-use crate::segment::segment_name::SegmentFileKind;
+use crate::segment::segment_name::{SegmentFileKind, log_path};
 use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_base::record::RecordBatchHeader;

@@ -5,16 +5,15 @@
 
 use std::path::Path;
 
-use super::{
-    IN_PROGRESS_FILE, TruncationError, create_empty, find_end, first_lost, log_path, or_remove,
-    truncate_file,
-};
+use super::{IN_PROGRESS_FILE, create_empty, find_end, first_lost, or_remove, truncate_file};
 use crate::directory::partition_files::PartitionFiles;
 use crate::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
 use crate::log::Log;
 use crate::producers::producer_state::ProducerState;
 use crate::recovery::recovered::{ActiveSegmentInfo, FoundLog};
+use crate::recovery::truncation_error::TruncationError;
 use crate::segment::active_segment::read_tail_page;
+use crate::segment::segment_name::log_path;
 use crate::segment::segment_times::SegmentTimes;
 use corelog_base::model::Offset;
 use corelog_io::atomic_file;

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use corelog_base::model::{NodeId, ProducerId};
 use corelog_io::planted::Planted;
-use corelog_storage::local_start::{LOCAL_START_FILE, LocalStart};
+use corelog_storage::directory::file_names::LOCAL_START_FILE;
+use corelog_storage::local_start::LocalStart;
 use corelog_tiering::SimulatedStore;
 use rand::RngExt;
 

@@ -15,7 +15,7 @@ use corelog_io::executor::sleep;
 use corelog_io::planted::Planted;
 use corelog_io::simulation::Files;
 use corelog_metadata::Partition;
-use corelog_storage::segment::segment_table::SEGMENT_TABLE_FILE;
+use corelog_storage::directory::file_names::SEGMENT_TABLE_FILE;
 use corelog_storage::set_aside::SET_ASIDE_DIRECTORY;
 
 use super::unclean_elections::start_all_but;

@@ -1,6 +1,7 @@
 use super::*;
 use crate::journal::overlay::PartitionOverlay;
 use crate::loss_marks::LossMark;
+use crate::recovery::crash::Crash;
 use crate::recovery::recover::{Repair, recover_after};
 use crate::verify::verify_partition;
 

@@ -61,4 +61,4 @@ pub mod verification;
 mod write;
 
 pub use corelog_base::model::placement;
-pub use corelog_writer::{Removals, disk_guard, log_dir, open_ring, shared_high_watermarks};
+pub use corelog_writer::{disk_guard, log_dir, open_ring, shared_high_watermarks};

@@ -1,7 +1,7 @@
 //! The write path. A [`Writer`] makes the appends of one shard durable in one log directory. Durable means that a process kill cannot lose them.
 //!
 //! ```text
-//! open      Writer::open                  returns the PartitionWriter of a recovered replica
+//! open      PartitionWriter::open         takes over the writes of a recovered replica
 //! append    PartitionWriter::append       writes what was just added to the log in memory
 //!           ::make_room, ::has_memory     preallocates space or rolls the segment, and waits for memory
 //! sync      PartitionWriter::sync         syncs now, instead of when flush.ms or flush.messages requires it
@@ -46,6 +46,7 @@ pub mod open_ring;
 mod paid_until;
 mod partition;
 mod partition_writer;
+mod pending_bytes;
 mod preallocation;
 mod preparer;
 mod queue;
@@ -67,6 +68,7 @@ mod tests;
 mod write_back;
 mod writer;
 
+pub use crate::pending_bytes::PendingBytes;
 pub use append_memory::AppendPriority;
 pub use closed_partition::ClosedPartition;
 pub use context::{Buffers, WriterSetup};
@@ -77,6 +79,6 @@ pub use events::{SyncNeed, WaitingAppend, WaitingAppends, WriteEvents};
 pub use paid_until::{Background, ThrottleClaim};
 pub use partition::PartitionSetup;
 pub use partition_writer::{Appended, PartitionWriter, WriteStatus};
-pub use removals::{PendingBytes, Removals};
+pub use removals::Removals;
 pub use space_check::note_space;
 pub use writer::Writer;

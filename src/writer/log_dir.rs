@@ -133,7 +133,7 @@ impl LogDir {
         &self.inner.synced_ends
     }
 
-    pub(crate) fn removals(&self) -> &Removals {
+    pub fn removals(&self) -> &Removals {
         &self.inner.removals
     }
 

@@ -1,5 +1,6 @@
 //! The operations on one open partition.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,15 +9,17 @@ use crate::caching;
 use crate::closed_partition::ClosedPartition;
 use crate::directory::Directory;
 use crate::error::WriteError;
-use crate::events::WaitingAppends;
+use crate::events::{WaitingAppends, WriteEvents};
 use crate::log_dir::LogDir;
-use crate::partition::OpenPartition;
 use crate::partition::preparation::Spare;
+use crate::partition::{OpenPartition, PartitionSetup};
 use crate::writer::Writer;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::DiskError;
+use corelog_partition::fetch_waiters::WaitsForBytes;
+use corelog_partition::replica::Replica;
 use corelog_storage::reading::retired_files::Retired;
 
 pub struct PartitionWriter {
@@ -50,7 +53,15 @@ pub struct WriteStatus {
 }
 
 impl PartitionWriter {
-    pub(crate) fn new(writer: &Rc<Writer>, partition: OpenPartition) -> Self {
+    /// Takes over the writes of a replica whose log is recovered and synced.
+    pub fn open<A: 'static, W: WaitsForBytes + 'static>(
+        writer: &Rc<Writer>,
+        setup: PartitionSetup,
+        replica: Rc<RefCell<Replica<A, W>>>,
+        events: impl WriteEvents + 'static,
+    ) -> Self {
+        let (shared, events) = (Rc::downgrade(writer), Box::new(events));
+        let partition = OpenPartition::new(&writer.context, shared, setup, replica, events);
         let partition = Rc::new(partition);
         // Recovery has synced the log, but may have kept its recovery point.
         writer.syncer.note_synced_segments(&partition);

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::log_dir::LogDir;
 use corelog_io::clock::Monotonic;
 
 const SPEEDUP_MAX: u64 = 64;
@@ -29,7 +28,7 @@ const HOLD: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub struct Removals {
-    pending_bytes: AtomicU64,
+    pub(crate) pending_bytes: AtomicU64,
     /// The longest write of any shard in the current window.
     longest_write_ns: AtomicU64,
     pace: Mutex<Option<Pace>>,
@@ -44,10 +43,6 @@ struct Pace {
 }
 
 impl Removals {
-    pub fn of(log_dir: &LogDir) -> &Self {
-        log_dir.removals()
-    }
-
     /// The size of the deleted files whose removal is due and has not ended.
     pub fn pending_bytes(&self) -> u64 {
         self.pending_bytes.load(Relaxed)
@@ -94,44 +89,6 @@ impl Pace {
         } else if now >= self.held_until {
             self.speedup = (self.speedup * 2).min(SPEEDUP_MAX);
         }
-    }
-}
-
-/// One removal's part of [`Removals::pending_bytes`]. Dropping it releases the rest.
-pub struct PendingBytes {
-    log_dir: LogDir,
-    bytes: u64,
-}
-
-impl PendingBytes {
-    pub fn new(log_dir: &LogDir) -> Self {
-        Self {
-            log_dir: log_dir.clone(),
-            bytes: 0,
-        }
-    }
-
-    pub fn add(&mut self, bytes: u64) {
-        self.bytes += bytes;
-        self.log_dir
-            .removals()
-            .pending_bytes
-            .fetch_add(bytes, Relaxed);
-    }
-
-    pub fn release(&mut self, bytes: u64) {
-        let bytes = bytes.min(self.bytes);
-        self.bytes -= bytes;
-        self.log_dir
-            .removals()
-            .pending_bytes
-            .fetch_sub(bytes, Relaxed);
-    }
-}
-
-impl Drop for PendingBytes {
-    fn drop(&mut self) {
-        self.release(self.bytes);
     }
 }
 

@@ -23,7 +23,6 @@
 //! checkpointer    advances the recovery point, and stores the high watermark
 //! ```
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -37,12 +36,10 @@ use crate::checkpointer::Checkpointer;
 use crate::context::{WriterContext, WriterSetup};
 use crate::disk_scheduler::DiskScheduler;
 use crate::error::WriteError;
-use crate::events::WriteEvents;
 use crate::flusher::{Flusher, FlusherParts};
 use crate::journal::Journal;
 use crate::log_dir::LogDir;
-use crate::partition::{OpenPartition, PartitionSetup};
-use crate::partition_writer::PartitionWriter;
+use crate::partition::invariants::SharedParts;
 use crate::preallocation::Preallocation;
 use crate::preparer::Preparer;
 use crate::queue::WriteQueue;
@@ -57,8 +54,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::Gauge;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::executor::{self, Task};
-use corelog_partition::fetch_waiters::WaitsForBytes;
-use corelog_partition::replica::Replica;
+use corelog_storage::journal::ring::BlockSequence;
 
 /// The writer of one shard and one log directory. Each field depends only on the fields before it.
 pub struct Writer {
@@ -164,17 +160,6 @@ impl Writer {
         tasks
     }
 
-    /// Takes over the writes of a replica whose log is recovered and synced.
-    pub fn open<A: 'static, W: WaitsForBytes + 'static>(
-        self: &Rc<Self>,
-        setup: PartitionSetup,
-        replica: Rc<RefCell<Replica<A, W>>>,
-        events: impl WriteEvents + 'static,
-    ) -> PartitionWriter {
-        let partition = OpenPartition::new(self, setup, replica, Box::new(events));
-        PartitionWriter::new(self, partition)
-    }
-
     pub fn log_dir(&self) -> &LogDir {
         self.context.log_dir()
     }
@@ -264,5 +249,30 @@ impl Writer {
             Some(reclaimer) => reclaimer.close().await,
             None => Ok(()),
         }
+    }
+}
+
+impl SharedParts for Writer {
+    fn journal_tail(&self) -> Option<BlockSequence> {
+        Some(self.journal.as_ref()?.ring().tail().sequence)
+    }
+
+    fn assert_journal_blocks_in_flight(&self) {
+        if let Some(journal) = &self.journal {
+            let ring = journal.ring();
+            assert_eq!(
+                ring.head().sequence.0 - ring.progress().written_below.0,
+                journal.in_flight_count() as u64,
+                "each unwritten journal block is in flight"
+            );
+        }
+    }
+
+    fn ack_buffer_tail(&self) -> Option<BlockSequence> {
+        Some(self.ack_buffer.as_ref()?.tail())
+    }
+
+    fn write_back_bytes(&self) -> usize {
+        self.write_back.held_bytes()
     }
 }

@@ -27,7 +27,6 @@ use corelog_metadata::health::{
     AuthorizerMismatch, DamagedRecords, StoreFault, UnavailableReplica,
 };
 use corelog_metadata::shards::ShardReport;
-use corelog_shard::Removals;
 use corelog_shard::command::{Command, LogSize, Tiers};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::LogDirIndex;
@@ -157,7 +156,7 @@ fn with_space(
         add(RESERVED_BYTES, reserved_blocks * space.f_frsize);
     }
     if is_wanted(DELETING_BYTES) {
-        add(DELETING_BYTES, Removals::of(log_dir).pending_bytes());
+        add(DELETING_BYTES, log_dir.removals().pending_bytes());
     }
     if is_wanted(FILE_SYSTEM)
         && let Ok(status) = rustix::fs::stat(path)

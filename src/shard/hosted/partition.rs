@@ -100,7 +100,7 @@ impl HostedPartition {
                 log_dir_index,
                 switch: Switch::default(),
                 traffic,
-                writer: writer.open(setup, replica.clone(), events),
+                writer: PartitionWriter::open(writer, setup, replica.clone(), events),
                 replica,
             }
         });

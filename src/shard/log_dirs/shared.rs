@@ -18,7 +18,6 @@ use corelog_io::blocking;
 use corelog_io::file_error::FileError;
 use corelog_metadata::Partition;
 use corelog_partition::recovery::standing;
-use corelog_writer::Removals;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
@@ -253,7 +252,7 @@ impl LogDirs {
             is_cordoned: config.is_log_dir_cordoned(dir.path()),
             is_home: dir.path() == self.home(),
             space: dir.space(),
-            deleting_bytes: Removals::of(dir).pending_bytes(),
+            deleting_bytes: dir.removals().pending_bytes(),
             ..LogDirStatus::default()
         };
         let mut statuses: Vec<_> = self.0.directories.iter().map(status).collect();

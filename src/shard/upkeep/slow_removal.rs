@@ -11,7 +11,7 @@ use corelog_io::fs::File;
 use corelog_io::{blocking, fs};
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
-use corelog_writer::{Background, PendingBytes, Removals};
+use corelog_writer::{Background, PendingBytes};
 
 /// How much of a file one truncation frees, before any speedup.
 const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
@@ -50,7 +50,9 @@ pub(super) async fn shrink(
     while log_dir.room() == Room::Free {
         let speedup = match speed {
             Speed::Fixed => 1,
-            Speed::Adaptive => Removals::of(log_dir).adapt_speedup(context.clock().monotonic()),
+            Speed::Adaptive => log_dir
+                .removals()
+                .adapt_speedup(context.clock().monotonic()),
         };
         let file = path.clone();
         let step =
@@ -267,7 +269,7 @@ mod tests {
             let files =
                 ["a/0.log", "b/0.log"].map(|name| file(&shard, name, 3 * REMOVAL_STEP_BYTES));
             let paths = files.map(|path| path.parent().unwrap().to_owned());
-            let pending_bytes = || Removals::of(context.log_dir()).pending_bytes();
+            let pending_bytes = || context.log_dir().removals().pending_bytes();
             let mut peak_bytes = 0;
             let watch = future::poll_fn(|_| {
                 peak_bytes = pending_bytes().max(peak_bytes);

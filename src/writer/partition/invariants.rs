@@ -14,6 +14,7 @@
 use super::{CachingMark, OpenPartition};
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;
+use corelog_storage::journal::ring::BlockSequence;
 
 /// Injected bugs that `assert_synced` lets pass. They must reach the disk, to show that the simulation's clients notice them.
 const UNCHECKED_FAULTS: [Planted; 3] = [
@@ -22,51 +23,58 @@ const UNCHECKED_FAULTS: [Planted; 3] = [
     Planted::JournalFreedEarly,
 ];
 
+/// What the invariants read from the parts that a writer's partitions share. Those parts hold
+/// partitions, so a partition cannot name them. Release builds never call these methods.
+pub trait SharedParts {
+    /// The oldest block that the journal has not freed.
+    fn journal_tail(&self) -> Option<BlockSequence>;
+
+    fn assert_journal_blocks_in_flight(&self);
+
+    /// The oldest block that the ack buffer has not freed.
+    fn ack_buffer_tail(&self) -> Option<BlockSequence>;
+
+    fn write_back_bytes(&self) -> usize;
+}
+
 impl OpenPartition {
     #[inline]
     pub fn assert_invariants(&self) {
         if !cfg!(debug_assertions) || self.check_usable().is_err() {
             return;
         }
-        let Some(writer) = self.writer.upgrade() else {
+        let Some(shared) = self.shared.upgrade() else {
             return;
         };
         let (id, replica) = (self.id, self.replica());
         if let Some(point) = self.checkpoints.on_disk() {
             self.assert_synced(point.offset, "the recovery point");
         }
-        if let Some(journal) = &writer.journal {
-            let ring = journal.ring();
-            if let Some((block, end)) = self.last_entry.get()
-                && block < ring.tail().sequence
-            {
-                self.assert_synced(end, "a freed journal entry");
-            }
-            assert_eq!(
-                ring.head().sequence.0 - ring.progress().written_below.0,
-                journal.in_flight_count() as u64,
-                "each unwritten journal block is in flight"
-            );
+        if let Some(tail) = shared.journal_tail()
+            && let Some((block, end)) = self.last_entry.get()
+            && block < tail
+        {
+            self.assert_synced(end, "a freed journal entry");
         }
+        shared.assert_journal_blocks_in_flight();
         assert!(
             !replica.log().marks().has_cached_writes()
                 || self.caching_mark() == CachingMark::Present,
             "{id} has acknowledged from memory without a caching mark"
         );
-        if let Some(buffer) = &writer.ack_buffer {
-            assert!(
-                !replica.log().marks().has_buffered_writes()
-                    || self.last_buffer_block() >= Some(buffer.tail())
-                    || Planted::AckBufferFreedEarly.is_here(),
-                "the ack buffer has freed unwritten bytes of {id}"
-            );
-        }
+        assert!(
+            !replica.log().marks().has_buffered_writes()
+                || (shared.ack_buffer_tail())
+                    .is_none_or(|tail| self.last_buffer_block() >= Some(tail))
+                || Planted::AckBufferFreedEarly.is_here(),
+            "the ack buffer has freed unwritten bytes of {id}"
+        );
         assert!(
             replica.log().is_all_in_segment() || self.places.is_active(),
             "{id} is idle with unwritten bytes"
         );
         assert!(
-            self.held_bytes.get() <= writer.write_back.held_bytes(),
+            self.held_bytes.get() <= shared.write_back_bytes(),
             "the write-back memory omits {id}"
         );
         assert!(
@@ -96,7 +104,6 @@ mod tests {
     use crate::partition::checkpoints::SavedPoint;
     use crate::partition::places::Deadline;
     use crate::tests::fixture::TestWriter;
-    use corelog_storage::journal::ring::BlockSequence;
 
     fn assert_found(expected: &'static str, break_state: fn(&OpenPartition)) {
         TestWriter::run(async move |test| {

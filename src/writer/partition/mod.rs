@@ -7,7 +7,7 @@
 
 mod awaited_sync;
 pub mod checkpoints;
-mod invariants;
+pub mod invariants;
 pub mod newest_page;
 pub mod places;
 pub mod preparation;
@@ -22,7 +22,6 @@ use crate::directory::Directory;
 use crate::error::WriteError;
 use crate::events::{SyncNeed, WriteEvents};
 use crate::replica::WrittenReplica;
-use crate::writer::Writer;
 use awaited_sync::AwaitedSync;
 use checkpoints::{Checkpointed, Checkpoints};
 use corelog_base::config::TopicConfig;
@@ -34,6 +33,7 @@ use corelog_io::event::Event;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::segment::segment_key::LogId;
+use invariants::SharedParts;
 use newest_page::NewestPage;
 use places::Places;
 use preparation::Preparation;
@@ -54,7 +54,7 @@ pub struct PartitionSetup {
 /// The writer's state for one open partition. The `invariants` module lists its rules.
 pub struct OpenPartition {
     /// Used only by `assert_invariants`.
-    writer: Weak<Writer>,
+    shared: Weak<dyn SharedParts>,
     context: Rc<WriterContext>,
     id: TopicPartition,
     topic: TopicName,
@@ -105,16 +105,17 @@ pub struct Flush {
 
 impl OpenPartition {
     pub fn new(
-        writer: &Rc<Writer>,
+        context: &Rc<WriterContext>,
+        shared: Weak<dyn SharedParts>,
         setup: PartitionSetup,
         replica: Rc<RefCell<dyn WrittenReplica>>,
         events: Box<dyn WriteEvents>,
     ) -> Self {
-        let (now, borrowed) = (writer.context.clock().monotonic(), replica.borrow());
+        let (now, borrowed) = (context.clock().monotonic(), replica.borrow());
         let log = borrowed.log();
         Self {
-            writer: Rc::downgrade(writer),
-            context: writer.context.clone(),
+            shared,
+            context: context.clone(),
             id: setup.id,
             is_internal: is_internal(setup.topic.as_str()),
             topic: setup.topic,

@@ -58,7 +58,7 @@ impl TestPartition {
         drop(replica.on_leader_high_watermark(0, Offset(i64::MAX)));
         let replica = Rc::new(RefCell::new(replica));
         Rc::new_cyclic(|events| Self {
-            writer: writer.open(setup, replica.clone(), events.clone()),
+            writer: PartitionWriter::open(writer, setup, replica.clone(), events.clone()),
             replica,
             waiting: RefCell::default(),
             pending: RefCell::default(),

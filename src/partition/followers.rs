@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::leader::Leadership;
+use crate::leadership::Leadership;
 use corelog_base::model::{BrokerEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;

@@ -4,15 +4,6 @@ use crate::followers::Followers;
 use crate::pending_acks::PendingAcks;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::Partition;
-
-/// The leader's inputs from the metadata and the topic config.
-#[derive(Clone, Copy, Debug)]
-pub struct Leadership<'a> {
-    pub state: &'a Partition,
-    pub min_in_sync_count: usize,
-    pub now: Monotonic,
-}
 
 /// Which replicas must have a batch before the leader acknowledges it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

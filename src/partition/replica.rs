@@ -7,7 +7,9 @@ use crate::durable_end::DurableEnd;
 use crate::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::follower::Follower;
 use crate::high_watermark::HighWatermark;
-use crate::leader::{Acks, Leader, Leadership, Progress, UNKNOWN_END};
+use crate::leader::{Acks, Leader, Progress, UNKNOWN_END};
+use crate::leadership::Leadership;
+use crate::producer_refusal::ProducerRefusal;
 use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
@@ -27,12 +29,10 @@ mod invariants;
 mod known_commits;
 mod losses;
 mod mirror;
-mod producer_refusal;
 mod transaction_sync;
 mod transactions;
 
 use commit_syncs::CommitSyncs;
-pub use producer_refusal::ProducerRefusal;
 pub use transaction_sync::TransactionSync;
 
 /// How long a new leader waits for its followers to report their log ends before it serves fetches below its own high watermark. After that

@@ -3,7 +3,7 @@
 //! A batch that lands after its transaction's marker would open a transaction that no coordinator ends. So the coordinator verifies a
 //! transaction before its first batch (KIP-890), and the append checks that no marker has arrived since the verification began.
 
-use crate::replica::ProducerRefusal;
+use crate::producer_refusal::ProducerRefusal;
 use corelog_base::model::{
     CoordinatorEpoch, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
 };

@@ -29,7 +29,8 @@ use corelog_io::work_meter::WorkMeter;
 use corelog_metadata::health::{DamagedRecords, UnavailableReplica};
 use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::{NotLeader, ProducerRefusal};
+use corelog_partition::producer_refusal::ProducerRefusal;
+use corelog_partition::replica::NotLeader;
 use corelog_peer::shard_call::{
     CommitSync, ForcedAbort, RepairPiece, RepairRead, SyncOutcome, Tracking,
 };

@@ -24,7 +24,7 @@ use corelog_base::model::{
     LeaderEpoch, ProducerEpoch, ProducerId, Sequence, TopicName, TopicPartition,
 };
 use corelog_io::clock::Monotonic;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_storage::producers::stored_batches::ProducerBatch;
 
 /// The most names of deleted topics that are remembered. At the limit all are forgotten, and every

@@ -16,7 +16,7 @@ use corelog_base::model::internal_topic::is_internal;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Loss;
 use corelog_metadata::health::UnavailableReplica;
-use corelog_partition::recovery::step::Action;
+use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::wait::Wait;
 
 /// Elections, truncations and moves cause `NotServing` for a moment. It counts after this time.

@@ -9,10 +9,10 @@
 //! | is damaged, or may be an older copy of a compacted log | compare the logs, and ask for a repair |
 //! | | subscribe |
 
+use super::action::{Action, Subscribe, WantedReset};
 use super::facts::{Disk, Facts, Metadata};
 use super::removal::shared_end;
 use super::standing::is_relied_on;
-use super::step::{Action, Subscribe, WantedReset};
 use super::wait::Wait;
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;

@@ -16,6 +16,7 @@
 //! `bounds` and `standing` answer the shard's smaller questions about the same metadata.
 //! `cases/` has scenarios to read, and `tests/small_states.rs` enumerates the states of three replicas.
 
+pub mod action;
 pub mod bounds;
 pub mod divergence;
 pub mod facts;

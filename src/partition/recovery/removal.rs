@@ -37,7 +37,7 @@ pub enum Cause {
         start: Box<LocalStart>,
         is_found: bool,
     },
-    /// [`Skip::Restart`](super::step::Skip::Restart)
+    /// [`Skip::Restart`](super::action::Skip::Restart)
     AllDeletedBelow(Offset),
 }
 

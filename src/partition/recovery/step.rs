@@ -19,18 +19,17 @@
 
 use std::time::Duration;
 
+use super::action::{Action, Skip, WantedReset};
 use super::facts::{Disk, Facts, Metadata};
 use super::standing::{is_counted_on, is_relied_on};
 use super::wait::Wait;
 use super::{bounds, divergence, following};
 use corelog_base::model::mirror::is_mirror_epoch;
-use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{NodeId, Offset};
 use corelog_metadata::lowered_bounds::may_be_lowered;
 use corelog_metadata::{
-    LogEnd, Loss, Partition, RemotePointer, RequestedChange, ends_below_bounds,
-    is_too_short_to_lead,
+    LogEnd, Loss, Partition, RequestedChange, ends_below_bounds, is_too_short_to_lead,
 };
-use corelog_peer::replication_message::Span;
 
 /// How long an unclean election waits for replicas that do not report their log end, for example
 /// because their disk has failed.
@@ -51,46 +50,6 @@ pub enum Role {
     ReadOnlyLeader,
     FollowerOf(NodeId),
     None,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    Serve,
-    /// What a follower sends to its leader, unless it is subscribed already.
-    Subscribe(Subscribe),
-    Reset(WantedReset),
-    Skip(Skip),
-    Wait(Wait),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Subscribe {
-    /// Ask for the records after the log end.
-    Records,
-    /// The log must be copied again, but the replica could still be elected. It sends its position,
-    /// because a leader with an even shorter log must yield, and then reports itself as damaged.
-    CheckThenWithdraw,
-    /// Before a repair: ask where this epoch ends in the leader's log.
-    EpochEnd(LeaderEpoch),
-    /// Ask the leader to read these offsets, so that the follower can remove them.
-    Repair(Span),
-}
-
-/// The replica must empty its log, and continue it with the state in the remote store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WantedReset {
-    pub pointer: RemotePointer,
-    /// The new local log starts where a remote segment ends, at or above this offset.
-    pub from: Offset,
-}
-
-/// How an elected replica moves its log end up to the bounds, so that no offset is assigned twice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Skip {
-    /// All its records are deleted. The log restarts at this offset.
-    Restart(Offset),
-    /// It keeps its records, aborts its open transactions, and fills the gap up to this offset with empty batches.
-    Fill(Offset),
 }
 
 /// `waited` is the time for which the partition has had no leader, or this read-only one.

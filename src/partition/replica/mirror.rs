@@ -1,8 +1,9 @@
 //! The part of a replica that concerns mirror topics: copied batches, and the source's epochs.
 
-use super::{Outcome, ProducerRefusal, Replica};
+use super::{Outcome, Replica};
 use crate::checked_batch::CheckedBatch;
 use crate::fetch_waiters::WaitsForBytes;
+use crate::producer_refusal::ProducerRefusal;
 use corelog_base::model::mirror::{is_mirror_epoch, last_copied_epoch};
 use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
 use corelog_metadata::LogEnd;

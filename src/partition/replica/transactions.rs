@@ -3,6 +3,7 @@
 use crate::checked_batch::CheckedBatch;
 use crate::fetch_waiters::WaitsForBytes;
 use crate::high_watermark::bytes_between;
+use crate::producer_refusal::ProducerRefusal;
 use crate::transaction_guard::{self, TransactionalAppend};
 use corelog_base::model::{
     FilePosition, IsolationLevel, LogMark, Offset, Sequence, TimestampMs, TransactionFlow,
@@ -12,7 +13,7 @@ use corelog_io::planted::Planted;
 use corelog_storage::producers::roll_snapshot::RollSnapshot;
 use corelog_storage::producers::stored_batches;
 
-use super::{ProducerRefusal, Replica, TransactionSync};
+use super::{Replica, TransactionSync};
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
     /// The end of the records that `read_committed` consumers may see. Retention does not wait for a transaction, so this is at least the log start.

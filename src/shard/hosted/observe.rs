@@ -6,8 +6,9 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::TopicPartition;
 use corelog_metadata::{MetadataImage, Partition};
+use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::facts::{Configs, Disk, Facts, LogFacts, Metadata, Stream};
-use corelog_partition::recovery::step::{Action, Step, next_step};
+use corelog_partition::recovery::step::{Step, next_step};
 use corelog_writer::disk_guard::Room;
 
 /// The metadata of the partition `id`, whose state is `state`.

@@ -9,7 +9,7 @@ use crate::hosted::partition::HostedPartition;
 use corelog_base::config::TimestampType;
 use corelog_base::model::Offset;
 use corelog_base::record::RecordBatchHeader;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_partition::transaction_guard;
 use corelog_storage::producers::producer_state::Verdict;
 use corelog_storage::producers::stored_batches::ProducerBatch;

@@ -6,8 +6,9 @@ use std::time::Duration;
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Partition;
+use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::standing::has_writable_leader;
-use corelog_partition::recovery::step::{Action, Step};
+use corelog_partition::recovery::step::Step;
 use corelog_partition::recovery::wait::Wait;
 
 /// A shorter wait is part of an ordinary failover, and is not reported.

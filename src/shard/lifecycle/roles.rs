@@ -22,9 +22,10 @@ use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_metadata::Partition;
 use corelog_partition::follower::Follower;
-use corelog_partition::leader::Leadership;
+use corelog_partition::leadership::Leadership;
+use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::standing::is_elected_uncleanly;
-use corelog_partition::recovery::step::{Action, Role};
+use corelog_partition::recovery::step::Role;
 use corelog_partition::recovery::wait::Wait;
 
 /// The longest that a former leader delays its errors to waiting clients. The delay ends early once the new leader has accepted it as a follower.

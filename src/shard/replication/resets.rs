@@ -31,7 +31,7 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_metadata::RemotePointer;
-use corelog_partition::recovery::step::{Action, WantedReset};
+use corelog_partition::recovery::action::{Action, WantedReset};
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::producers::producer_snapshot::{self, SnapshotDamage};
 use corelog_storage::producers::producer_state::ProducerState;

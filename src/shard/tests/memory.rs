@@ -20,7 +20,7 @@ use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::simulation::DiskFaults;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 
 const BATCH_BYTES: usize = 500_000;
 const LARGE_SEGMENTS: [(&str, &str); 1] = [("segment.bytes", "104857600")];

@@ -4,7 +4,7 @@ use super::*;
 use crate::test_shard::{builder, sequenced};
 use corelog_base::model::{NodeId, TimestampMs};
 use corelog_base::record::Codec;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_writer::disk_guard::Room;
 
 #[test]

@@ -9,11 +9,11 @@ use crate::upkeep::sealed_state;
 use corelog_base::model::{NodeId, TimestampMs};
 use corelog_io::fs;
 use corelog_metadata::{RemotePointer, RemoteRecord};
-use corelog_partition::recovery::step::Action;
 use corelog_storage::producers::producer_snapshot;
 use corelog_tiering::{Manifest, SegmentIndexBuilder, StoreFaults, TopicDescription, fresh_id};
 
 use super::*;
+use corelog_partition::recovery::action::Action;
 
 const TIERED: &[(&str, &str)] = &[("remote.storage.enable", "true")];
 

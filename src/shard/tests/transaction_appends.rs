@@ -1,8 +1,8 @@
 use crate::test_shard::{file_count, sequenced};
 use corelog_base::metrics::Counter;
-use corelog_partition::replica::ProducerRefusal;
 
 use super::*;
+use corelog_partition::producer_refusal::ProducerRefusal;
 
 fn refusal<T: std::fmt::Debug>(answer: Result<T, PartitionError>) -> ProducerRefusal {
     match answer {

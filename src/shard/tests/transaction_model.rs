@@ -4,10 +4,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::command::DeleteBefore;
-use corelog_partition::replica::ProducerRefusal;
 use corelog_storage::verify::verify_partition;
 
 use super::*;
+use corelog_partition::producer_refusal::ProducerRefusal;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Content {

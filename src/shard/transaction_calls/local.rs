@@ -27,7 +27,7 @@ use corelog_coordinator::transaction::{
 };
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_peer::shard_call::{RepairPiece, Request, Response, SyncOutcome, Tracking};
 use corelog_peer::transaction_message::{MarkerResult, Verification, Verify, WriteMarkers};
 

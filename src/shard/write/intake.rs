@@ -32,7 +32,8 @@ use corelog_io::planted::Planted;
 use corelog_io::semaphore::Permit;
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::{Outcome, ProducerRefusal};
+use corelog_partition::producer_refusal::ProducerRefusal;
+use corelog_partition::replica::Outcome;
 use corelog_storage::log::Admission;
 use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, WriteError};
 

@@ -19,7 +19,8 @@ use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_metadata::ClusterLevel;
-use corelog_partition::replica::{ProducerRefusal, TransactionSync};
+use corelog_partition::producer_refusal::ProducerRefusal;
+use corelog_partition::replica::TransactionSync;
 use corelog_peer::shard_call::{CommitSync, PartitionToSync, SyncOutcome};
 
 /// The pause before the coordinators are asked again whether they know the cluster level.

@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use super::cluster::{Cluster, NODES, TIMEOUT};
 use super::model_log::ModelLog;
-use crate::recovery::step::Action;
+use crate::recovery::action::Action;
 use corelog_base::model::{NodeId, Offset};
 use corelog_metadata::ClusterLevel;
 

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use super::model_log::{ModelLog, Record};
+use crate::recovery::action::{Action, Skip, Subscribe};
 use crate::recovery::divergence::{self, Verdict};
 use crate::recovery::facts::{Configs, Damage, Disk, Facts, Metadata, Stream};
 use crate::recovery::removal::{self, Cause, Remainder};
-use crate::recovery::step::{Action, Role, Skip, Step, Subscribe, next_step, request_of_closed};
+use crate::recovery::step::{Role, Step, next_step, request_of_closed};
 use crate::recovery::{bounds, standing};
 use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition,

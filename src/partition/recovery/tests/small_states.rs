@@ -5,8 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::cluster::{Cluster, NODES, TIMEOUT};
 use super::model_log::ModelLog;
+use crate::recovery::action::Action;
 use crate::recovery::standing::is_counted_on;
-use crate::recovery::step::Action;
 use crate::recovery::wait::Wait;
 use corelog_base::model::{NodeId, Offset};
 use corelog_metadata::{ClusterLevel, ends_below_bounds};

@@ -11,7 +11,7 @@ use crate::groups::batch::LogWrite;
 use crate::reply_group::ReplySlot;
 use crate::verification::{VerifyRefusal, VerifyRequest};
 use corelog_coordinator::group::{CommitRequest, GroupError, OffsetTransaction};
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 
 impl HostedGroups {
     /// Verifies the transaction and then executes the offset commit. In this order no rebalance can complete between the check of the member's

@@ -25,7 +25,7 @@ use corelog_base::model::{
 use corelog_io::planted::Planted;
 use corelog_io::{archive, executor};
 use corelog_metadata::{ClusterLevel, LogEnd, shards};
-use corelog_partition::recovery::step::Action;
+use corelog_partition::recovery::action::Action;
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::replication_message::{

@@ -22,7 +22,8 @@ use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_metadata::{Loss, MetadataImage, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
-use corelog_partition::recovery::step::{self, Action, Role, Step};
+use corelog_partition::recovery::action::Action;
+use corelog_partition::recovery::step::{self, Role, Step};
 use corelog_partition::recovery::wait::Wait;
 use corelog_partition::recovery::{bounds, standing};
 

@@ -5,8 +5,8 @@ use crate::continuing_producers::FirstBatch;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_partition::recovery::standing;
-use corelog_partition::replica::ProducerRefusal;
 use corelog_storage::producers::stored_batches::ProducerBatch;
 
 impl Intake {

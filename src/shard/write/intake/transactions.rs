@@ -23,7 +23,7 @@ use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, T
 use corelog_base::record::{RecordBatchHeader, marker};
 use corelog_io::executor;
 use corelog_partition::leader::Acks;
-use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};

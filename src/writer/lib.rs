@@ -68,7 +68,6 @@ mod tests;
 mod write_back;
 mod writer;
 
-pub use crate::pending_bytes::PendingBytes;
 pub use append_memory::AppendPriority;
 pub use closed_partition::ClosedPartition;
 pub use context::{Buffers, WriterSetup};
@@ -79,6 +78,6 @@ pub use events::{SyncNeed, WaitingAppend, WaitingAppends, WriteEvents};
 pub use paid_until::{Background, ThrottleClaim};
 pub use partition::PartitionSetup;
 pub use partition_writer::{Appended, PartitionWriter, WriteStatus};
-pub use removals::Removals;
+pub use pending_bytes::PendingBytes;
 pub use space_check::note_space;
 pub use writer::Writer;

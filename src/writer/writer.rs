@@ -39,7 +39,7 @@ use crate::error::WriteError;
 use crate::flusher::{Flusher, FlusherParts};
 use crate::journal::Journal;
 use crate::log_dir::LogDir;
-use crate::partition::invariants::SharedParts;
+use crate::partition::shared_parts::SharedParts;
 use crate::preallocation::Preallocation;
 use crate::preparer::Preparer;
 use crate::queue::WriteQueue;

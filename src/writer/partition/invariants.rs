@@ -14,7 +14,6 @@
 use super::{CachingMark, OpenPartition};
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;
-use corelog_storage::journal::ring::BlockSequence;
 
 /// Injected bugs that `assert_synced` lets pass. They must reach the disk, to show that the simulation's clients notice them.
 const UNCHECKED_FAULTS: [Planted; 3] = [
@@ -22,20 +21,6 @@ const UNCHECKED_FAULTS: [Planted; 3] = [
     Planted::RecoveryPointByJournalSync,
     Planted::JournalFreedEarly,
 ];
-
-/// What the invariants read from the parts that a writer's partitions share. Those parts hold
-/// partitions, so a partition cannot name them. Release builds never call these methods.
-pub trait SharedParts {
-    /// The oldest block that the journal has not freed.
-    fn journal_tail(&self) -> Option<BlockSequence>;
-
-    fn assert_journal_blocks_in_flight(&self);
-
-    /// The oldest block that the ack buffer has not freed.
-    fn ack_buffer_tail(&self) -> Option<BlockSequence>;
-
-    fn write_back_bytes(&self) -> usize;
-}
 
 impl OpenPartition {
     #[inline]
@@ -104,6 +89,7 @@ mod tests {
     use crate::partition::checkpoints::SavedPoint;
     use crate::partition::places::Deadline;
     use crate::tests::fixture::TestWriter;
+    use corelog_storage::journal::ring::BlockSequence;
 
     fn assert_found(expected: &'static str, break_state: fn(&OpenPartition)) {
         TestWriter::run(async move |test| {

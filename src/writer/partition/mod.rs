@@ -7,10 +7,11 @@
 
 mod awaited_sync;
 pub mod checkpoints;
-pub mod invariants;
+mod invariants;
 pub mod newest_page;
 pub mod places;
 pub mod preparation;
+pub mod shared_parts;
 mod unsynced_names;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
@@ -33,10 +34,10 @@ use corelog_io::event::Event;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::segment::segment_key::LogId;
-use invariants::SharedParts;
 use newest_page::NewestPage;
 use places::Places;
 use preparation::Preparation;
+use shared_parts::SharedParts;
 use unsynced_names::UnsyncedNames;
 
 pub struct PartitionSetup {

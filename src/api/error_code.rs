@@ -14,7 +14,7 @@ use corelog_controller::{
 use corelog_coordinator::group::GroupError;
 use corelog_coordinator::transaction::TransactionError;
 use corelog_partition::producer_refusal::ProducerRefusal;
-use corelog_shard::command::PartitionError;
+use corelog_shard::partition_error::PartitionError;
 use corelog_shard::share_command::{AcknowledgeError, ShareError};
 use corelog_shard::share_sessions::SessionError;
 use corelog_shard::verification::VerifyRefusal;

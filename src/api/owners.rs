@@ -9,11 +9,11 @@ use crate::context::ApiContext;
 use crate::error_code;
 use corelog_base::model::PartitionIndex;
 use corelog_metadata::Topic;
-use corelog_shard::command::PartitionError;
 
 use corelog_base::model::{ShardId, TopicPartition};
 use corelog_shard::call::Call;
 use corelog_shard::countdown::{self, Joined};
+use corelog_shard::partition_error::PartitionError;
 use corelog_shard::router::Router;
 
 /// A list that needs no allocation for a request with one topic or partition.

@@ -5,40 +5,31 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 
 use crate::call::{CallSlot, ReplyTo};
 use crate::long_poll::LongPoll;
+use crate::partition_error::PartitionError;
+use crate::read_item::{ReadClient, ReadDone, ReadItem};
 use crate::session_watch::Watch;
 use crate::share_command::ShareCommand;
-use crate::verification::VerifyRefusal;
 use corelog_base::model::losses::ReplicaLosses;
 use corelog_base::model::mirror::MirrorState;
 use corelog_base::model::{
-    IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
-    TransactionFlow, TransactionalId,
+    IsolationLevel, LeaderEpoch, Marker, Offset, TimestampMs, TopicPartition, TransactionFlow,
+    TransactionalId,
 };
-use corelog_base::record::InvalidBatch;
 use corelog_coordinator::group::{GroupAnswer, GroupError, GroupRequest};
 pub use corelog_coordinator::transaction::TransactionReply;
 use corelog_coordinator::transaction::TransactionRequest;
 use corelog_io::clock::Monotonic;
-use corelog_io::disk::DiskError;
-use corelog_io::file_error::FileError;
 use corelog_io::work_meter::WorkMeter;
 use corelog_metadata::health::{DamagedRecords, UnavailableReplica};
-use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
+use corelog_metadata::{MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
-use corelog_partition::producer_refusal::ProducerRefusal;
-use corelog_partition::replica::NotLeader;
 use corelog_peer::shard_call::{
     CommitSync, ForcedAbort, RepairPiece, RepairRead, SyncOutcome, Tracking,
 };
 use corelog_storage::producers::producer_state::ActiveProducer;
-use corelog_storage::reading::reader::ReadError;
-use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
-use corelog_tiering::StoreError;
-use corelog_writer::disk_guard::Room;
 
 /// A message that a shard receives over the mesh (the queues between shards).
 #[derive(Debug)]
@@ -104,85 +95,6 @@ pub enum Command {
     UnavailableReplicas(ReplyTo<Vec<UnavailableReplica>>),
     /// A command of a client with a quota of request time. Its execution counts for this meter.
     Metered(WorkMeter, Box<Command>),
-}
-
-/// Why the shard that owns a partition rejects a request.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum PartitionError {
-    #[error("this broker does not host partition {0}")]
-    Unknown(TopicPartition),
-    #[error("this broker is not the leader of the partition")]
-    NotLeader,
-    #[error("the partition is not open yet: {0}")]
-    NotOpened(Arc<str>),
-    #[error("leader epoch {given} is older than the current epoch {current}")]
-    FencedLeaderEpoch {
-        given: LeaderEpoch,
-        current: LeaderEpoch,
-    },
-    #[error("leader epoch {given} is newer than the current epoch {current}")]
-    UnknownLeaderEpoch {
-        given: LeaderEpoch,
-        current: LeaderEpoch,
-    },
-    #[error("offset {offset} is outside the range {start}..{end}")]
-    OffsetOutOfRange {
-        offset: Offset,
-        start: Offset,
-        end: Offset,
-    },
-    #[error("{0}")]
-    InvalidBatch(InvalidBatch),
-    #[error("{0}")]
-    Producer(ProducerRefusal),
-    #[error("{0}")]
-    Unverified(VerifyRefusal),
-    #[error("the ISR size is {in_sync_count}, below min.insync.replicas={needed_count}")]
-    NotEnoughReplicas {
-        in_sync_count: usize,
-        needed_count: usize,
-    },
-    #[error("the records were appended, but the ISR has since shrunk below min.insync.replicas")]
-    NotEnoughReplicasAfterAppend,
-    #[error("the records were not acknowledged before the timeout; they may still be committed")]
-    TimedOut,
-    #[error("the high watermark of this new leader or follower may be behind the partition's")]
-    OffsetNotAvailable,
-    #[error("disk usage has reached {}: writes are rejected until space is freed", .0.setting())]
-    NoRoom(Room),
-    #[error("the disk is full: {0}")]
-    DiskFull(Arc<DiskError>),
-    /// The process is temporarily out of file descriptors or kernel memory.
-    #[error("the system is out of resources: {0}")]
-    Shortage(Arc<DiskError>),
-    #[error("the log directory is offline: {0}")]
-    LogDirOffline(Arc<str>),
-    #[error("records cannot be deleted from a topic with cleanup.policy=compact")]
-    OnlyCompacted,
-    #[error("{0}")]
-    Read(Arc<ReadError>),
-    #[error("{0}")]
-    Remote(Arc<StoreError>),
-    #[error("cannot write the checkpoint: {0}")]
-    Checkpoint(Arc<FileError>),
-    #[error("the broker is shutting down")]
-    Stopping,
-    #[error("the topic is a read-only mirror; open it with `corelog mirror promote`")]
-    MirrorReadOnly,
-    #[error("the topic is not a mirror of this source, or it is being promoted")]
-    MirrorMismatch,
-    /// `indexes` lists every rejected record of the batch, including those that lack a key.
-    #[error("{first}")]
-    InvalidTimestamps {
-        first: Box<InvalidBatch>,
-        indexes: Vec<i32>,
-    },
-}
-
-impl From<NotLeader> for PartitionError {
-    fn from(_: NotLeader) -> Self {
-        Self::NotLeader
-    }
 }
 
 #[derive(Debug)]
@@ -272,32 +184,6 @@ pub enum ReadBounds {
     Granted { first_may_exceed: bool },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadItem {
-    pub partition: TopicPartition,
-    pub offset: Offset,
-    pub max_bytes: usize,
-    /// The client's current leader epoch, if the client sent one (KIP-320).
-    pub current_epoch: LeaderEpoch,
-    /// The leader epoch of the last record that the client has read, if the client sent one (KIP-595).
-    pub last_fetched_epoch: LeaderEpoch,
-    pub client: ReadClient,
-    pub isolation: IsolationLevel,
-}
-
-/// Which replicas may answer a client (KIP-392).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReadClient {
-    #[default]
-    LeaderOnly,
-    /// A consumer that may read from any replica.
-    AnyReplica,
-    /// Like `AnyReplica`, but a leader redirects the consumer to an in-sync follower that is in the same rack as the given broker.
-    InRackOf(NodeId),
-    /// A tool that inspects replicas (replica id -2). A follower answers it even while the follower is out of sync.
-    Debugging,
-}
-
 /// A partition that is idle in a fetch session: its fetch offset was at the high watermark.
 #[derive(Debug)]
 pub struct WatchItem {
@@ -305,37 +191,6 @@ pub struct WatchItem {
     /// The log start offset that the session has seen.
     pub log_start: Offset,
     pub watch: Weak<Watch>,
-}
-
-#[derive(Debug)]
-pub struct ReadDone {
-    pub high_watermark: Offset,
-    pub last_stable_offset: Offset,
-    pub log_start: Offset,
-    /// For a `read_committed` consumer: the aborted transactions that overlap `records`.
-    pub aborted: Vec<AbortedTransaction>,
-    /// Whole batches, as shared buffers (zero-copy).
-    pub records: SmallVec<Bytes, 4>,
-    pub records_bytes: usize,
-    /// The bytes that are available, if the shard only reported their size and did not read them. `records` is empty in that case.
-    pub unread: Unread,
-    /// Set if the client has read records that this log lacks: the fetch response's `DivergingEpoch` (KIP-595). `records` is empty in that case.
-    pub diverging_epoch: Option<LogEnd>,
-    /// The follower from which the client should fetch instead. `records` is empty in that case.
-    pub preferred_replica: Option<NodeId>,
-}
-
-/// Describes the records that a partition could return for a fetch, when the shard has only measured them and not read them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Unread {
-    /// The available bytes: at most the item's `max_bytes`, but at least 1 if any record is available.
-    pub bytes: u64,
-    /// The size of the first batch, or 0 if it is unknown.
-    pub first_batch_bytes: usize,
-    /// The most bytes that one read can return. A read from disk returns less than a read from memory.
-    pub at_once_bytes: usize,
-    /// The records are in the remote store, and their download has delivered nothing yet.
-    pub is_downloading: bool,
 }
 
 pub type ReadReply = Result<ReadDone, PartitionError>;

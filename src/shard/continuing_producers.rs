@@ -156,8 +156,8 @@ impl ContinuingProducers {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::PartitionError;
     use crate::hosted::partition::HostedPartition;
+    use crate::partition_error::PartitionError;
     use crate::test_shard::{TestShard, sequenced};
     use corelog_metadata::MetadataRecord;
     use corelog_writer::disk_guard::Room;

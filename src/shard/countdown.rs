@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use crate::call::{Call, ReplyTo};
-use crate::long_poll::{DataWaiter, LongPoll};
-use crate::router::Router;
+use crate::long_poll::LongPoll;
 
 #[derive(Debug)]
 pub struct Countdown {
@@ -54,7 +53,7 @@ impl Countdown {
         is_last.then(|| lock(&self.reply).take()).flatten()
     }
 
-    /// From now on, fetches are held. The caller must call `release_fetches`.
+    /// From now on, fetches are held. The caller must call `Router::release_fetches`.
     pub fn hold_fetches(&self) {
         *lock(&self.held) = Some(Vec::new());
     }
@@ -69,13 +68,11 @@ impl Countdown {
         true
     }
 
-    /// Wakes the held fetches, and holds no further ones.
-    pub fn release_fetches(&self, router: &Router) {
+    /// Returns the reply addresses that wake the held fetches, and holds no further ones.
+    pub(crate) fn take_held(&self) -> impl Iterator<Item = ReplyTo<()>> {
         let held = lock(&self.held).take();
-        let polls = held.into_iter().flatten().map(DataWaiter::Poll);
-        for reply in polls.filter_map(|poll| poll.take_reply()) {
-            router.answer(reply, ());
-        }
+        let polls = held.into_iter().flatten();
+        polls.filter_map(|poll| poll.upgrade()?.take_reply())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::call::ReplyTo;
-use crate::hosted::damaged_segments::RepairState;
+use crate::hosted::partition::damaged_segments::RepairState;
 use crate::parts::Parts;
 use corelog_io::executor;
 use corelog_metadata::health::{DamageState, DamagedRecords};

@@ -3,9 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use crate::parts::Parts;
+use crate::unavailable;
 use crate::upkeep::segment_tables;
 use crate::write::index_memory;
 use corelog_base::metrics::{Counter, Gauge};
@@ -144,7 +145,7 @@ impl Housekeeping {
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
             publish_transaction_gauges(parts);
             parts.intake.producer_memory().return_loans();
-            parts.unavailable.survey(parts);
+            unavailable::survey(parts);
         }
     }
 

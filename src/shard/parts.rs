@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::context::{ShardContext, ShardLogDirs, ShardSetup};
 use crate::continuing_producers::ContinuingProducers;
 use crate::groups::host::GroupHost;
@@ -18,6 +17,8 @@ use crate::lifecycle::roles::Roles;
 use crate::lifecycle::truncations::Truncations;
 use crate::lifecycle::truncator::Truncator;
 use crate::log_dirs::LogDirs;
+use crate::not_serving::NotServingGrace;
+use crate::partition_error::PartitionError;
 use crate::read::deliveries::Deliveries;
 use crate::read::lookups::Lookups;
 use crate::read::polls::Polls;
@@ -35,7 +36,6 @@ use crate::shares::host::ShareHost;
 use crate::tiering::schedule::Tiering;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
-use crate::unavailable::UnavailableReplicas;
 use crate::upkeep::cleaner::Cleaner;
 use crate::upkeep::eviction::Evictor;
 use crate::upkeep::remover::Remover;
@@ -78,7 +78,7 @@ pub struct Parts {
     pub follower_connections: Rc<FollowerConnections>,
     pub fetchers: Rc<ReplicaFetchers>,
     pub review: Rc<IsrReview>,
-    pub unavailable: UnavailableReplicas,
+    pub not_serving: NotServingGrace,
     pub active_indexes: Usage,
     /// `None` without a remote store.
     pub tiering: Option<Rc<Tiering>>,
@@ -194,7 +194,7 @@ impl Parts {
             follower_connections,
             fetchers,
             review,
-            unavailable: UnavailableReplicas::default(),
+            not_serving: NotServingGrace::default(),
             tiering,
         })
     }

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 
 use crate::call::{Call, CallSlot, CallTable, ReplyTo};
 use crate::command::Message;
+use crate::countdown::Countdown;
 use crate::reply_group::{Complete, ReplySlot};
 use corelog_base::model::{ShardId, TopicPartition};
 use corelog_io::mesh::Outbox;
@@ -94,6 +95,13 @@ impl Router {
     pub(super) fn fill<T>(&self, slot: ReplySlot<T>, value: T) {
         if let Some(Complete { reply, replies }) = slot.fill(value) {
             self.answer(reply, replies);
+        }
+    }
+
+    /// Wakes the fetches that `countdown` holds. It holds no further ones.
+    pub fn release_fetches(&self, countdown: &Countdown) {
+        for reply in countdown.take_held() {
+            self.answer(reply, ());
         }
     }
 

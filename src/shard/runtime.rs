@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::call::{Call, ReplyTo};
-use crate::command::{
-    Command, ListOffsetsItem, ListOffsetsReply, Message, PartitionError, UnopenedPartition,
-};
+use crate::command::{Command, ListOffsetsItem, ListOffsetsReply, Message, UnopenedPartition};
 use crate::context::{ShardLogDirs, ShardSetup};
 use crate::damage_report;
 use crate::hosted::table::OpenReason;
@@ -18,6 +16,7 @@ use crate::lifecycle::opening::RecoveredPartition;
 use crate::lifecycle::test_role::TestRole;
 use crate::log_dirs::LogDirs;
 use crate::memory_share::MemoryShare;
+use crate::partition_error::PartitionError;
 use crate::parts::Parts;
 use crate::replication::repair::scrubber::Scrubber;
 use crate::replication::resets::Resets;
@@ -25,6 +24,7 @@ use crate::router::Router;
 use crate::sampler::serve_samples;
 use crate::send_turns::SendTurns;
 use crate::shared_budgets::SharedBudgets;
+use crate::unavailable;
 use crate::upkeep::disk_watch::DiskWatch;
 use crate::write::high_watermark_saver::HighWatermarkSaver;
 use crate::write::transaction_sync;
@@ -296,7 +296,7 @@ impl Shard {
                 executor::spawn_local(damage_report::answer(parts.clone(), reply)).detach();
             }
             Command::UnavailableReplicas(reply) => {
-                let replicas = parts.unavailable.survey(parts);
+                let replicas = unavailable::survey(parts);
                 parts.context.router().answer(reply, replicas);
             }
             Command::DeleteRecords(items, reply) => {

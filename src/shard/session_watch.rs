@@ -26,8 +26,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use crate::command::{ReadDone, ReadItem};
 use crate::long_poll::LongPoll;
+use crate::read_item::{ReadDone, ReadItem};
 use crate::topic_traffic::SentBytes;
 use corelog_base::model::Offset;
 

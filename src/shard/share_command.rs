@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 
 use crate::call::ReplyTo;
-use crate::command::PartitionError;
 use crate::long_poll::LongPoll;
+use crate::partition_error::PartitionError;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_coordinator::group::GroupId;
 pub use corelog_partition::share_window::{

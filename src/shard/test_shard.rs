@@ -10,15 +10,15 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::call::ReplyTo;
-use crate::command::{
-    AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
-};
+use crate::command::{AppendItem, AppendRequest, MetadataApplied, ReadBounds, ReadRequest};
 use crate::context::{ShardLogDirs, ShardSetup};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::OpenReason;
 use crate::log_dirs::{self, LogDirs};
 use crate::memory_share::MemoryShare;
+use crate::partition_error::PartitionError;
 use crate::parts::Parts;
+use crate::read_item::ReadItem;
 use crate::router::Router;
 use crate::shared_budgets::SharedBudgets;
 use corelog_base::config::BrokerConfig;

@@ -2,91 +2,62 @@
 //! check and the metrics. It derives them from the shard's state each time, so a reason ends with
 //! its cause.
 
-use std::cell::RefCell;
-use std::time::Duration;
-
-use rustc_hash::FxHashMap;
-
-use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
+use crate::not_serving::Cause;
+use crate::partition_error::PartitionError;
 use crate::parts::Parts;
 use corelog_base::metrics::{UnavailableCount, UnavailableReason};
 use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::is_internal;
-use corelog_io::clock::Monotonic;
 use corelog_metadata::Loss;
 use corelog_metadata::health::UnavailableReplica;
 use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::wait::Wait;
 
-/// Elections, truncations and moves cause `NotServing` for a moment. It counts after this time.
-const NOT_SERVING_GRACE: Duration = Duration::from_secs(4);
-
 /// The most replicas that a shard lists. Leaders come first. The metrics count all.
 const LISTED_MAX: usize = 1_000;
 
-#[derive(Default)]
-pub struct UnavailableReplicas {
-    not_serving_since: RefCell<FxHashMap<TopicPartition, Monotonic>>,
-}
-
-/// The reason, and details if they say more than the reason.
-type Cause = (UnavailableReason, Option<String>);
-
-impl UnavailableReplicas {
-    /// Lists the replicas, and publishes their numbers.
-    pub fn survey(&self, parts: &Parts) -> Vec<UnavailableReplica> {
-        let (image, me) = (parts.context.newest_image(), parts.context.me());
-        let is_leader = |id| (image.partition(id)).is_some_and(|state| state.leader == Some(me));
-        let open = parts.table.all().into_iter().filter_map(|partition| {
-            let id = partition.id();
-            Some((id, cause_of_open(parts, &partition, is_leader(id))?))
-        });
-        let pending = parts.table.pending().into_iter();
-        let mut found: Vec<_> = open
-            .chain(pending.map(|(id, _)| (id, cause_of_pending(parts, id))))
-            .filter(|(id, _)| image.partition(*id).is_some())
-            .collect();
-        self.drop_brief(&mut found, parts.context.clock().monotonic());
-        found.sort_by_cached_key(|(id, _)| (!is_leader(*id), *id));
-        let leader_count = found.partition_point(|(id, _)| is_leader(*id));
-        let (leaders, followers) = found.split_at(leader_count);
-        for &reason in UnavailableReason::ALL {
-            let count_in = |found: &[(TopicPartition, Cause)]| {
-                let alike = found.iter().filter(|(_, cause)| cause.0 == reason);
-                alike.count() as u64
-            };
-            let count = UnavailableCount {
-                leaders: count_in(leaders),
-                followers: count_in(followers),
-            };
-            count.publish(parts.context.metrics(), reason);
-        }
-        let listed = found.into_iter().take(LISTED_MAX);
-        let replicas = listed.filter_map(|(id, (reason, detail))| {
-            Some(UnavailableReplica {
-                topic: image.topic_by_id(id.topic)?.name.to_string(),
-                partition: id.partition.0,
-                broker: me.0,
-                reason,
-                detail: detail.unwrap_or_else(|| reason.help().to_owned()),
-            })
-        });
-        replicas.collect()
+/// Lists the replicas, and publishes their numbers.
+pub fn survey(parts: &Parts) -> Vec<UnavailableReplica> {
+    let (image, me) = (parts.context.newest_image(), parts.context.me());
+    let is_leader = |id| (image.partition(id)).is_some_and(|state| state.leader == Some(me));
+    let open = parts.table.all().into_iter().filter_map(|partition| {
+        let id = partition.id();
+        Some((id, cause_of_open(parts, &partition, is_leader(id))?))
+    });
+    let pending = parts.table.pending().into_iter();
+    let mut found: Vec<_> = open
+        .chain(pending.map(|(id, _)| (id, cause_of_pending(parts, id))))
+        .filter(|(id, _)| image.partition(*id).is_some())
+        .collect();
+    parts
+        .not_serving
+        .drop_brief(&mut found, parts.context.clock().monotonic());
+    found.sort_by_cached_key(|(id, _)| (!is_leader(*id), *id));
+    let leader_count = found.partition_point(|(id, _)| is_leader(*id));
+    let (leaders, followers) = found.split_at(leader_count);
+    for &reason in UnavailableReason::ALL {
+        let count_in = |found: &[(TopicPartition, Cause)]| {
+            let alike = found.iter().filter(|(_, cause)| cause.0 == reason);
+            alike.count() as u64
+        };
+        let count = UnavailableCount {
+            leaders: count_in(leaders),
+            followers: count_in(followers),
+        };
+        count.publish(parts.context.metrics(), reason);
     }
-
-    fn drop_brief(&self, found: &mut Vec<(TopicPartition, Cause)>, now: Monotonic) {
-        let before = self.not_serving_since.take();
-        let mut not_serving_since = self.not_serving_since.borrow_mut();
-        found.retain(|(id, (reason, _))| {
-            if *reason != UnavailableReason::NotServing {
-                return true;
-            }
-            let since = before.get(id).copied().unwrap_or(now);
-            not_serving_since.insert(*id, since);
-            now.since(since) >= NOT_SERVING_GRACE
-        });
-    }
+    let listed = found.into_iter().take(LISTED_MAX);
+    let replicas = listed.filter_map(|(id, (reason, detail))| {
+        Some(UnavailableReplica {
+            topic: image.topic_by_id(id.topic)?.name.to_string(),
+            partition: id.partition.0,
+            broker: me.0,
+            reason,
+            detail: detail.unwrap_or_else(|| reason.help().to_owned()),
+        })
+    });
+    replicas.collect()
 }
 
 fn cause_of_pending(parts: &Parts, id: TopicPartition) -> Cause {
@@ -159,6 +130,7 @@ fn cause_of_leader(parts: &Parts, partition: &HostedPartition) -> Option<Cause> 
 mod tests {
     use super::*;
     use crate::hosted::table::OpenReason;
+    use crate::not_serving::NOT_SERVING_GRACE;
     use crate::test_shard::TestShard;
     use corelog_base::model::Offset;
     use corelog_io::executor;
@@ -166,7 +138,7 @@ mod tests {
 
     /// Also checks that the metrics agree.
     fn reasons(shard: &TestShard) -> Vec<UnavailableReason> {
-        let replicas = shard.parts.unavailable.survey(&shard.parts);
+        let replicas = survey(&shard.parts);
         let reasons = Vec::from_iter(replicas.iter().map(|replica| replica.reason));
         for reason in UnavailableReason::ALL {
             let count = UnavailableCount::of([&*shard.metrics], *reason);

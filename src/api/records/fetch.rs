@@ -29,8 +29,9 @@ use crate::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use corelog_base::metrics::{Gauge, ShardMetrics, Stage};
 use corelog_base::protocol::response;
 use corelog_io::executor;
-use corelog_shard::command::{Command, ReadBounds, ReadItem, ReadReply, ReadRequest};
+use corelog_shard::command::{Command, ReadBounds, ReadReply, ReadRequest};
 use corelog_shard::long_poll::{self, LongPoll};
+use corelog_shard::read_item::ReadItem;
 use corelog_shard::session_watch::NewsSize;
 
 /// The bookkeeping memory of each piece (buffer slice) of a response. It is charged to the reply budget, the memory limit for unsent

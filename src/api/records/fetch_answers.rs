@@ -1,6 +1,8 @@
 //! Rules over the shards' answers to one fetch, which are in request order.
 
-use corelog_shard::command::{PartitionError, ReadDone, ReadReply};
+use corelog_shard::command::ReadReply;
+use corelog_shard::partition_error::PartitionError;
+use corelog_shard::read_item::ReadDone;
 
 /// Whether a partition has a result that the client must see at once: an error, a diverging epoch or a preferred read replica.
 pub fn is_urgent(answers: &[Option<ReadReply>]) -> bool {

@@ -16,7 +16,8 @@ use corelog_base::protocol::fetch_response::{
     self, AbortedTransaction, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
 use corelog_base::protocol::response;
-use corelog_shard::command::{PartitionError, ReadReply};
+use corelog_shard::command::ReadReply;
+use corelog_shard::partition_error::PartitionError;
 
 /// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;

@@ -14,7 +14,7 @@ use corelog_base::model::{
 };
 use corelog_base::protocol::fetch_response;
 use corelog_metadata::Topic;
-use corelog_shard::command::{ReadClient, ReadItem};
+use corelog_shard::read_item::{ReadClient, ReadItem};
 
 /// From this version on topics are named by id.
 pub const TOPIC_IDS_FROM: i16 = 13;

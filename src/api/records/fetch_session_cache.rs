@@ -30,7 +30,7 @@ use super::fetch_session::{SESSION_PARTITION_BYTES, SessionPartitions, memory_by
 use super::fetch_watches::ConnectionWatches;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_io::clock::Monotonic;
-use corelog_shard::command::ReadItem;
+use corelog_shard::read_item::ReadItem;
 use corelog_shard::share_sessions::{SessionOwner, ShareSessions};
 
 /// The session id of a fetch without a session.

@@ -14,8 +14,9 @@ use crate::owners::ByOwner;
 use corelog_base::metrics::Counter;
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
-use corelog_shard::command::{Command, ReadItem, ReadReply};
+use corelog_shard::command::{Command, ReadReply};
 use corelog_shard::long_poll::LongPoll;
+use corelog_shard::read_item::ReadItem;
 use corelog_shard::session_watch::{NewsSize, SessionChanges, Watch, news_size, take_news};
 
 /// The watches of a fetch, by the index of their partition in `Selection::asked`.

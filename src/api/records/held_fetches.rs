@@ -36,6 +36,6 @@ pub(super) fn until_replied(shard: &Rc<Shard>, joined: Joined) -> Task<()> {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        self.countdown.release_fetches(self.shard.router());
+        self.shard.router().release_fetches(&self.countdown);
     }
 }

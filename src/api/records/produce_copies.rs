@@ -15,7 +15,8 @@ use corelog_base::model::mirror::{COPY_BATCHES_MAX, MIRROR_CONFIG, MirrorState};
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_base::record::copied;
 use corelog_metadata::Topic;
-use corelog_shard::command::{AppendDone, Command, CopyItem, PartitionError};
+use corelog_shard::command::{AppendDone, Command, CopyItem};
+use corelog_shard::partition_error::PartitionError;
 
 /// A partition's result is its first error, or else the offset after its last batch.
 pub(super) fn start(context: &ApiContext, id: RequestId, request: Produce<'_>) -> PendingReply {

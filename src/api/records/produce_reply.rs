@@ -24,7 +24,8 @@ use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::varint;
 use corelog_metadata::Topic;
-use corelog_shard::command::{AppendDone, PartitionError};
+use corelog_shard::command::AppendDone;
+use corelog_shard::partition_error::PartitionError;
 
 const LOG_START_FROM: i16 = 5;
 

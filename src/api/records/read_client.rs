@@ -4,7 +4,7 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 
 use crate::context::ApiContext;
 use corelog_base::model::{IsolationLevel, NodeId};
-use corelog_shard::command::ReadClient;
+use corelog_shard::read_item::ReadClient;
 
 /// The replica id with which tools such as `kafka-replica-verification` read from any replica.
 const DEBUGGING_REPLICA_ID: i32 = -2;

@@ -3,13 +3,12 @@
 use std::rc::Rc;
 
 use crate::coordinators::batches::StateBatch;
-use crate::coordinators::state_writer::{self, StateWriter};
-use crate::coordinators::tenure::{self, NotServing, Tenure};
+use crate::coordinators::state_writer::StateWriter;
+use crate::coordinators::tenure::{NotServing, Tenure};
 use crate::reply_group::ReplySlot;
 use corelog_base::model::Offset;
 use corelog_coordinator::WriteOutcome;
 use corelog_io::clock::Monotonic;
-use corelog_io::executor;
 
 pub type Reply<H> = Result<<H as HostedCoordinator>::Answer, <H as HostedCoordinator>::Error>;
 
@@ -51,20 +50,4 @@ pub trait HostedCoordinator: Sized + 'static {
 
     /// Answers every pending request with NOT_COORDINATOR, and drops the unwritten records.
     fn stop(&self);
-}
-
-/// Starts the tasks that run until the coordinator resigns.
-pub fn start_tasks<H: HostedCoordinator>(hosted: &Rc<H>) {
-    executor::spawn_local(state_writer::append_writes(hosted.clone())).detach();
-    executor::spawn_local(tenure::keep_deadlines(hosted.clone())).detach();
-}
-
-/// Ends the coordinator and its tasks. Nothing more is appended.
-pub fn resign(hosted: &impl HostedCoordinator) {
-    hosted.tenure().end();
-    hosted.stop();
-    hosted.writer().wake();
-    hosted.tenure().wake_timer();
-    hosted.writer().notify_settled();
-    hosted.tenure().partition().changes().notify();
 }

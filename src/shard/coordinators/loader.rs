@@ -4,7 +4,8 @@ use std::mem;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::coordinators::hosted_coordinator::{HostedCoordinator, resign};
+use crate::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::coordinators::tasks::resign;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;

@@ -12,4 +12,6 @@ mod leader_checks;
 pub(super) mod loader;
 pub(super) mod state_writer;
 pub(super) mod table;
+pub(super) mod tasks;
 pub(super) mod tenure;
+pub(super) mod writes;

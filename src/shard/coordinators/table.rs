@@ -7,13 +7,15 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use crate::call::ReplyTo;
-use crate::command::{CoordinatorItem, PartitionError};
+use crate::command::CoordinatorItem;
 use crate::context::ShardContext;
-use crate::coordinators::hosted_coordinator::{HostedCoordinator, Reply, resign};
+use crate::coordinators::hosted_coordinator::{HostedCoordinator, Reply};
 use crate::coordinators::leader_checks::after_leader_checks;
-use crate::coordinators::state_writer::settle;
+use crate::coordinators::tasks::resign;
 use crate::coordinators::tenure::NotServing;
+use crate::coordinators::writes::settle;
 use crate::hosted::table::PartitionTable;
+use crate::partition_error::PartitionError;
 use crate::reply_group::{Complete, ReplyGroup};
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;

@@ -6,15 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::coordinators::hosted_coordinator::HostedCoordinator;
 use crate::hosted::partition::HostedPartition;
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
-use corelog_io::executor;
 use corelog_metadata::MetadataImage;
 
 /// The shortest wait of a coordinator's timer.
-const TICK_MIN: Duration = Duration::from_millis(1);
+pub(super) const TICK_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -36,9 +34,9 @@ pub struct Tenure {
     partition: Rc<HostedPartition>,
     phase: Cell<Phase>,
     /// The deadline that the timer is set to.
-    timer: Cell<Option<Monotonic>>,
+    pub(super) timer: Cell<Option<Monotonic>>,
     /// Wakes the timer task when the coordinator may have a deadline before `timer`.
-    earlier: Signal,
+    pub(super) earlier: Signal,
 }
 
 impl Tenure {
@@ -124,27 +122,7 @@ impl Tenure {
         self.earlier.raise();
     }
 
-    fn while_serving(&self, deadline: Option<Monotonic>) -> Option<Monotonic> {
+    pub(super) fn while_serving(&self, deadline: Option<Monotonic>) -> Option<Monotonic> {
         deadline.filter(|_| self.phase.get() == Phase::Serving && !self.context.is_stopping())
-    }
-}
-
-/// Calls `tick` at each of the coordinator's deadlines.
-pub(super) async fn keep_deadlines<H: HostedCoordinator>(hosted: Rc<H>) {
-    let tenure = hosted.tenure();
-    let clock = tenure.context.clock();
-    let next_deadline = || tenure.while_serving(hosted.next_deadline());
-    while !tenure.has_resigned() {
-        tenure.timer.set(next_deadline());
-        match tenure.timer.get() {
-            None => tenure.earlier.wait().await,
-            Some(deadline) => {
-                let wait = deadline.since(clock.monotonic()).max(TICK_MIN);
-                let _elapsed = executor::timeout(wait, tenure.earlier.wait()).await;
-            }
-        }
-        if next_deadline().is_some_and(|deadline| deadline <= clock.monotonic()) {
-            hosted.tick();
-        }
     }
 }

@@ -23,9 +23,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_io::planted::Planted;

@@ -6,15 +6,14 @@
 //! After a crash: nothing remains, because all of this state is in memory.
 
 pub(super) mod authority;
-pub(super) mod damaged_segments;
-mod deferred_syncs;
 mod deferring_producers;
+mod evicted_prefix;
 pub(super) mod health;
 pub(super) mod local_starts;
 pub(super) mod observe;
 pub(super) mod parked;
 pub(super) mod partition;
-pub(super) mod remote_end;
+pub(super) mod remote_log;
 mod repaired_losses;
 pub(super) mod replication;
 pub(super) mod replies;
@@ -27,4 +26,4 @@ mod tenures;
 pub(super) mod token;
 mod uploads;
 mod waits;
-mod write_events;
+pub(super) mod write_events;

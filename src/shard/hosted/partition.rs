@@ -1,26 +1,26 @@
 //! A partition as its shard hosts it: the replica, and the state that the shard's components (writes, reads, replication, cleanup) share.
 
-use std::cell::{OnceCell, Ref, RefCell, RefMut};
-use std::rc::Rc;
+pub mod damaged_segments;
+mod deferred_syncs;
+pub mod remote_end;
 
-use crate::command::{PartitionError, ReadClient};
+use std::cell::{OnceCell, Ref, RefCell, RefMut};
+use std::rc::{Rc, Weak};
+
 use crate::context::ShardContext;
-use crate::hosted::damaged_segments::DamagedSegments;
-use crate::hosted::deferred_syncs::DeferredSyncs;
+use crate::data_waiter::DataWaiter;
 use crate::hosted::health::Health;
 use crate::hosted::parked::ParkedBatches;
-use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
-use crate::hosted::replies::Replies;
 use crate::hosted::sealed_files::SealedFiles;
 use crate::hosted::streams::Streams;
 use crate::hosted::switch::Switch;
 use crate::hosted::token::AppendToken;
 use crate::hosted::uploads::Uploads;
 use crate::hosted::waits::Waits;
-use crate::hosted::write_events::PartitionEvents;
 use crate::log_dirs::LogDirIndex;
-use crate::long_poll::DataWaiter;
+use crate::partition_error::PartitionError;
+use crate::read_item::ReadClient;
 use crate::topic_traffic::TopicTraffic;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::Counter;
@@ -34,7 +34,11 @@ use corelog_partition::replica::{NotLeader, Replica};
 use corelog_storage::log::Log;
 use corelog_storage::producers::producer_state::ProducerState;
 use corelog_storage::segment::segment_key::{LogId, SegmentKey};
+use corelog_writer::WriteEvents;
 use corelog_writer::{Directory, PartitionSetup, PartitionWriter, WriteError, Writer};
+use damaged_segments::DamagedSegments;
+use deferred_syncs::DeferredSyncs;
+use remote_end::ResetState;
 
 /// A `Replica` with this crate's types for a pending produce ack (`AppendToken`) and for a waiting fetch (`DataWaiter`).
 pub type HostedReplica = Replica<AppendToken, DataWaiter>;
@@ -67,20 +71,18 @@ pub struct HostedPartition {
 }
 
 impl HostedPartition {
-    pub fn open(
+    /// `events` creates the handler of the writer's events, from a reference to the new partition.
+    pub fn open<E: WriteEvents + 'static>(
         setup: PartitionSetup,
         replica: HostedReplica,
         traffic: Rc<TopicTraffic>,
         (log_dir_index, writer): (LogDirIndex, &Rc<Writer>),
-        replies: &Rc<Replies>,
+        events: impl FnOnce(Weak<Self>) -> E,
     ) -> Rc<Self> {
         let log_id = replica.log().id();
         let replica = Rc::new(RefCell::new(replica));
         let partition = Rc::new_cyclic(|partition| {
-            let events = PartitionEvents {
-                partition: partition.clone(),
-                replies: replies.clone(),
-            };
+            let events = events(partition.clone());
             Self {
                 partition: setup.id,
                 topic: setup.topic.clone(),

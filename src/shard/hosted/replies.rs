@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::data_waiter::DataWaiter;
 use crate::hosted::partition::{HostedPartition, HostedProgress};
 use crate::hosted::stored_batch::StoredBatch;
 use crate::hosted::token::AppendToken;
-use crate::long_poll::DataWaiter;
+use crate::partition_error::PartitionError;
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica;

@@ -3,9 +3,10 @@
 //! A refusal tells a producer that its batch is not stored. The producer then reports the records as failed, or sends them again under a new
 //! epoch, which duplicates them. So a full disk, a small ISR or a changed topic config must not refuse a stored batch.
 
-use crate::command::{AppendDone, AppendReply, PartitionError};
+use crate::command::{AppendDone, AppendReply};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use corelog_base::config::TimestampType;
 use corelog_base::model::Offset;
 use corelog_base::record::RecordBatchHeader;

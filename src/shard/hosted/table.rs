@@ -8,9 +8,11 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::command::{LogSize, PartitionError, ReadClient};
+use crate::command::LogSize;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::tenures::Tenures;
+use crate::partition_error::PartitionError;
+use crate::read_item::ReadClient;
 use crate::topic_traffic::TrafficTable;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_metadata::Loss;

@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::command::{AppendReply, PartitionError};
+use crate::command::AppendReply;
 use crate::context::ShardContext;
 use crate::countdown::Countdown;
+use crate::partition_error::PartitionError;
 use crate::reply_group::ReplySlot;
 use crate::unanswered_batches::BatchCost;
 use corelog_base::metrics::{Gauge, Stage};

@@ -19,10 +19,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::hosting::Hosting;
+use crate::partition_error::PartitionError;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::slow_removal;
 use corelog_base::metrics::Deletion;

@@ -4,12 +4,13 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::command::{PartitionError, UnopenedPartition};
+use crate::command::UnopenedPartition;
 use crate::context::ShardContext;
-use crate::hosted::damaged_segments::RepairState;
+use crate::hosted::partition::damaged_segments::RepairState;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
+use crate::hosted::write_events::PartitionEvents;
 use crate::lifecycle::closed::Closed;
 use crate::lifecycle::created_replicas::ShardList;
 use crate::lifecycle::long_recoveries::LongRecoveries;
@@ -20,6 +21,7 @@ use crate::lifecycle::opening::{
 };
 use crate::lifecycle::ring_listing::RingListing;
 use crate::lifecycle::roles::Roles;
+use crate::partition_error::PartitionError;
 use crate::upkeep::strays::{Strays, log_stray_directories};
 use corelog_base::model::TopicPartition;
 use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
@@ -148,8 +150,11 @@ impl Hosting {
                 .starts_with(writer.log_dir().path()),
             "a replica is opened in its own log directory"
         );
-        let partition =
-            HostedPartition::open(setup, replica, traffic, (index, writer), &self.replies);
+        let events = |partition| PartitionEvents {
+            partition,
+            replies: self.replies.clone(),
+        };
+        let partition = HostedPartition::open(setup, replica, traffic, (index, writer), events);
         let files = partition.sealed_files();
         files.set_table_point(partition.writer().status().recovery_point);
         partition

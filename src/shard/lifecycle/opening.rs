@@ -13,15 +13,14 @@ use std::sync::Arc;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_log::remote_log;
 use crate::hosted::table::OpenReason;
 use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::lifecycle::losses::{self, Findings};
-use crate::lifecycle::replica_config::{log_settings, new_replica};
+use crate::lifecycle::replica_config::{is_copying_mirror, log_settings, new_replica};
 use crate::lifecycle::unbounded_losses;
 use crate::log_dirs::Placing;
 use corelog_base::config::{BrokerConfig, ConfigError, TopicConfig};
-use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 
 use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
@@ -88,12 +87,6 @@ pub fn under_config(to_open: PartitionToOpen, config: &BrokerConfig) -> Partitio
         syncs_transactions: config.syncs_transactions(),
         ..to_open
     }
-}
-
-/// Whether a mirror still copies into the topic, and so can supply lost records again.
-pub(super) fn is_copying_mirror(topic: &Topic) -> bool {
-    let mirror = topic.overrides.get(MIRROR_CONFIG);
-    mirror.and_then(MirrorState::of_config) == Some(MirrorState::Copying)
 }
 
 /// Whether the partition only awaits a long recovery. Its journal entries are then synced in its segments.

@@ -4,7 +4,9 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedReplica;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 use corelog_base::model::{LogMark, TopicName};
+use corelog_metadata::Topic;
 use corelog_partition::replica::Replica;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use corelog_storage::log::{Log, LogSettings};
@@ -52,4 +54,10 @@ pub(super) fn log_settings(config: &TopicConfig) -> LogSettings {
         },
         index_interval_bytes: config.index_interval_bytes,
     }
+}
+
+/// Whether a mirror still copies into the topic, and so can supply lost records again.
+pub(super) fn is_copying_mirror(topic: &Topic) -> bool {
+    let mirror = topic.overrides.get(MIRROR_CONFIG);
+    mirror.and_then(MirrorState::of_config) == Some(MirrorState::Copying)
 }

@@ -4,13 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::replica_config::{flush_message_count, log_settings};
+use crate::partition_error::PartitionError;
 use crate::partition_queue::PartitionQueue;
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::eviction;

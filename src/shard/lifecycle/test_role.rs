@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use corelog_io::{executor, random};
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
 use crate::lifecycle::truncator::{NotTruncated, Truncator};
+use crate::partition_error::PartitionError;
 use corelog_base::model::NodeId;
 use corelog_metadata::LogEnd;
 use corelog_partition::recovery::removal::{self, Cause};

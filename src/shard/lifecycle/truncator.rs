@@ -15,12 +15,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::closed::Closed;
 use crate::lifecycle::hosting::Hosting;
+use crate::partition_error::PartitionError;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::fifo_lock::FifoLockGuard;

@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::path::Path;
 
 use crate::lifecycle::created_replicas::CreatedReplicas;
-use crate::lifecycle::opening::is_copying_mirror;
+use crate::lifecycle::replica_config::is_copying_mirror;
 use crate::log_dirs::LogDirs;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::file_error::FileError;

@@ -5,14 +5,14 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Weak;
 
-use crate::command::{ReadDone, ReadItem};
 use crate::context::ShardContext;
+use crate::data_waiter::DataWaiter;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::DeliversRecords;
-use crate::long_poll::DataWaiter;
 use crate::read::empty_batches::skip_to;
 use crate::read::position::check_position;
 use crate::read::reply::{done, end_offset, nothing, uncounted_with_records};
+use crate::read_item::{ReadDone, ReadItem};
 use crate::session_watch::Watch;
 use corelog_base::model::Offset;
 use corelog_partition::fetch_waiters::WaitsForBytes;

@@ -11,11 +11,12 @@
 //! replicating from the leader, sends the consumer to the leader in the last two cases, because the leader may have later records. It does
 //! the same with a `read_committed` consumer that has reached its last stable offset.
 
-use crate::command::{PartitionError, ReadClient, ReadItem};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::check_epoch;
-use crate::read::position::is_in_no_tier;
+use crate::partition_error::PartitionError;
+use crate::read::no_tier::is_in_no_tier;
+use crate::read_item::{ReadClient, ReadItem};
 use corelog_io::planted::Planted;
 use corelog_metadata::LogEnd;
 

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use crate::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
-    OffsetAt, PartitionError, ProducersReply, ReadClient, Tiers,
+    OffsetAt, ProducersReply, Tiers,
 };
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{PartitionTable, check_epoch};
+use crate::partition_error::PartitionError;
 use crate::read::remote_lookups::RemoteLookups;
+use crate::read_item::ReadClient;
 use crate::remote::objects::RemoteObjects;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};

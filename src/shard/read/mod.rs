@@ -10,6 +10,7 @@ pub(super) mod deliveries;
 mod empty_batches;
 mod follower_position;
 pub(super) mod lookups;
+mod no_tier;
 pub(super) mod polls;
 pub mod position;
 pub(super) mod reader;

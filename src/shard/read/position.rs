@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use crate::command::{PartitionError, ReadClient, ReadItem, ReadReply};
+use crate::command::ReadReply;
 use crate::context::ShardContext;
-use crate::hosted::partition::{HostedPartition, HostedReplica};
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{PartitionTable, check_epoch};
+use crate::partition_error::PartitionError;
 use crate::read::follower_position;
+use crate::read::no_tier::is_in_no_tier;
 use crate::read::replica_selector::preferred_replica;
+use crate::read_item::{ReadClient, ReadItem};
 use corelog_base::model::NodeId;
 use corelog_io::executor;
 use corelog_metadata::LogEnd;
@@ -78,14 +80,6 @@ pub fn check_position(
         }
         (None, _) => None,
     })
-}
-
-/// Whether the fetch offset is below the local log start offset and the remote store lacks it too. That lasts until a replica that has the
-/// offset becomes leader, or the log start offset has passed it.
-pub fn is_in_no_tier(replica: &HostedReplica, item: &ReadItem, context: &ShardContext) -> bool {
-    item.offset < replica.log().local_start()
-        && remote_log(&context.newest_image(), item.partition)
-            .is_none_or(|pointer| !(pointer.start..pointer.end).contains(&item.offset))
 }
 
 /// Whether [`await_new_leaders`] or [`verify_rejections`] may change this reply.

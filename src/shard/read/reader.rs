@@ -5,15 +5,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::call::ReplyTo;
-use crate::command::{PartitionError, ReadDone, ReadItem, ReadReply, ReadRequest, Unread};
+use crate::command::{ReadReply, ReadRequest};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
+use crate::partition_error::PartitionError;
 use crate::read::count::{Count, counted_bytes};
 use crate::read::empty_batches::{hide, skip_to};
 use crate::read::position::{await_new_leaders, check_position, needs_recheck, verify_rejections};
 use crate::read::remote_cursors::{RemoteCursors, Supply};
 use crate::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
+use crate::read_item::{ReadDone, ReadItem, Unread};
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::IsolationLevel;
 use corelog_base::model::api_key::FETCH;

@@ -6,14 +6,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use crate::command::{PartitionError, ReadDone, ReadItem, ReadReply, Unread};
+use crate::command::ReadReply;
 use crate::context::ShardContext;
+use crate::data_waiter::DataWaiter;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
-use crate::long_poll::DataWaiter;
 use crate::memory_share::DOWNLOAD_BYTES_MAX;
+use crate::partition_error::PartitionError;
 use crate::read::empty_batches::{hide, skip_to};
 use crate::read::reply::{counted, done, nothing};
+use crate::read_item::{ReadDone, ReadItem, Unread};
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Batches, Scan, Window};
 use crate::shared_budgets::Usage;

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Scan, Window};
 use corelog_base::model::{IsolationLevel, Offset, TimestampMs, TopicPartition};

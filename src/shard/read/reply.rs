@@ -2,10 +2,10 @@
 
 use smallvec::SmallVec;
 
-use crate::command::{ReadDone, ReadItem, Unread};
 use crate::hosted::partition::HostedPartition;
 use crate::read::empty_batches;
 use crate::read::position::Detour;
+use crate::read_item::{ReadDone, ReadItem, Unread};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{FilePosition, IsolationLevel, Offset};

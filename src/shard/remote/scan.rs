@@ -8,7 +8,7 @@ use futures_lite::future::poll_once;
 
 use super::extent::Extent;
 use super::objects::RemoteObjects;
-use crate::command::PartitionError;
+use crate::partition_error::PartitionError;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, IsolationLevel, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;

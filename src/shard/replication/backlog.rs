@@ -3,7 +3,7 @@
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log_with;
+use crate::hosted::remote_log::remote_log_with;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset};
 use corelog_base::record::RecordBatchHeader;

@@ -19,7 +19,7 @@ use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_log::remote_log;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::truncations::Truncations;
 use crate::partition_queue::PartitionQueue;

@@ -4,9 +4,11 @@ use std::rc::Rc;
 
 use super::read_buffer::ReadBuffer;
 use super::share_partition::SharePartition;
-use crate::command::{PartitionError, ReadBounds, ReadItem, ReadReply, ReadRequest};
+use crate::command::{ReadBounds, ReadReply, ReadRequest};
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use crate::read::reader::Reader;
+use crate::read_item::ReadItem;
 use crate::share_command::{Delivery, FetchBudget, Holder, ShareError};
 use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::Offset;

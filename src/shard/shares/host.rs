@@ -13,14 +13,15 @@ use super::leadership::Leadership;
 use super::persister::Persister;
 use super::share_partition::{SharePartition, not_held};
 use crate::call::ReplyTo;
-use crate::command::{PartitionError, ReadItem};
 use crate::context::ShardContext;
 use crate::hosted::table::PartitionTable;
 use crate::long_poll::LongPoll;
+use crate::partition_error::PartitionError;
 use crate::read::lookups::Lookups;
 use crate::read::polls::Polls;
 use crate::read::position::check_position;
 use crate::read::reader::Reader;
+use crate::read_item::ReadItem;
 use crate::reply_group::{Complete, ReplyGroup};
 use crate::share_command::{
     AcknowledgeItem, FetchBudget, FetchItem, FetchMode, FetchReply, Fetched, Holder, ShareCommand,

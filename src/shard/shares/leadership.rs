@@ -4,10 +4,10 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
+use crate::partition_error::PartitionError;
 use corelog_base::model::{LeaderEpoch, Offset};
 
 pub struct Leadership {

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use super::leadership::common_end;
 use super::share_partition::SharePartition;
-use crate::command::{ListOffsetsItem, OffsetAt, PartitionError, ReadClient};
+use crate::command::{ListOffsetsItem, OffsetAt};
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use crate::read::lookups::Lookups;
+use crate::read_item::ReadClient;
 use crate::share_command::ShareError;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::config::share_settings::OffsetReset;

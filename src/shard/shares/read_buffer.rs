@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use crate::command::ReadDone;
+use crate::read_item::ReadDone;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, IsolationLevel, Offset};
 use corelog_base::record::RecordBatchHeader;

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use super::leadership::{Leadership, Standing};
 use super::read_buffer::ReadBuffer;
-use crate::command::{PartitionError, ReadClient, ReadItem};
 use crate::context::ShardContext;
+use crate::data_waiter::DataWaiter;
 use crate::hosted::partition::HostedPartition;
-use crate::long_poll::{DataWaiter, LongPoll};
+use crate::long_poll::LongPoll;
+use crate::partition_error::PartitionError;
+use crate::read_item::{ReadClient, ReadItem};
 use crate::reply_group::ReplySlot;
 use crate::share_command::{
     AcknowledgeError, AcknowledgeItem, Acknowledgement, Holder, HolderId, ShareError,

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use crate::test_shard::{TestShard, file_count, sequenced};
 use crate::upkeep::segment_tables;
 use corelog_base::model::{NodeId, Offset};

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use super::{Abort, Classic, Fixture, ReadUncommitted, transactional};
 use crate::call::Call;
-use crate::command::{AppendItem, AppendReply, AppendRequest, PartitionError, ReadItem};
+use crate::command::{AppendItem, AppendReply, AppendRequest};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::token::AppendReceipt;
+use crate::partition_error::PartitionError;
+use crate::read_item::ReadItem;
 use crate::shared_budgets::Total;
 use crate::test_shard::{TestShard, batch, builder};
 use corelog_base::model::limits::CHUNK_BYTES_MAX;

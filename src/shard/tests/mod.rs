@@ -27,10 +27,12 @@ use bytes::Bytes;
 
 use crate::call::ReplyTo;
 use crate::command::{
-    AppendItem, AppendRequest, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
-    ReadBounds, ReadClient, ReadDone, ReadItem, ReadRequest,
+    AppendItem, AppendRequest, MarkerItem, MarkerSender, ProducerTransaction, ReadBounds,
+    ReadRequest,
 };
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
+use crate::read_item::{ReadClient, ReadDone, ReadItem};
 use crate::reply_group::ReplySlot;
 use crate::test_shard::TestShard;
 use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};

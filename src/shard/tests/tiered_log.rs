@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_log::remote_log;
 use crate::replication::resets::Resets;
 use crate::test_shard::{file_count, sequenced};
 use crate::upkeep::sealed_state;

@@ -1,6 +1,6 @@
 //! Tests of the shard together with its writer: what producers and consumers see of writes, rolls and disk errors.
 
-use crate::command::PartitionError;
+use crate::partition_error::PartitionError;
 use crate::test_shard::{TestShard, file_count, stored_checkpoint};
 use corelog_base::model::{NodeId, Offset, TimestampMs};
 use corelog_io::simulation::DiskFaults;

@@ -3,13 +3,10 @@
 
 use super::calls::{Sent, TransactionCalls};
 use super::link::Destination;
-use crate::command::{AppendReply, PartitionError};
 use corelog_base::model::TopicPartition;
-use corelog_base::record::InvalidBatch;
 use corelog_coordinator::group::GroupId;
 use corelog_peer::shard_call::{
-    AppendOutcome, BATCH_PIECE_BYTES_MAX, BatchPiece, REFUSAL_BYTES_MAX, Request, Response,
-    SharePartitionId,
+    AppendOutcome, BATCH_PIECE_BYTES_MAX, BatchPiece, Request, Response, SharePartitionId,
 };
 
 impl TransactionCalls {
@@ -55,75 +52,5 @@ impl TransactionCalls {
         let group = group.to_string();
         let request = Request::ResumeDeadLetters(Box::new(SharePartitionId { group, partition }));
         let _repeated_later = self.send_to_leader(partition, request).await;
-    }
-}
-
-/// The batch that a connection is receiving.
-#[derive(Default)]
-pub(super) struct BatchAssembly(Vec<u8>);
-
-impl BatchAssembly {
-    /// Returns the whole batch if `piece` completes it.
-    pub fn add(&mut self, mut piece: Box<BatchPiece>) -> Option<Box<BatchPiece>> {
-        if piece.position_bytes as usize != self.0.len() {
-            self.0 = Vec::new();
-        }
-        if piece.position_bytes as usize == self.0.len() {
-            self.0.extend_from_slice(&piece.bytes);
-        }
-        (self.0.len() == piece.total_bytes as usize).then(|| {
-            (piece.position_bytes, piece.bytes) = (0, std::mem::take(&mut self.0));
-            piece
-        })
-    }
-}
-
-pub(super) fn append_outcome_of(reply: AppendReply) -> AppendOutcome {
-    match reply {
-        Ok(_) => AppendOutcome::Replicated,
-        Err(PartitionError::InvalidBatch(
-            InvalidBatch::TooLarge {
-                batch_bytes_max, ..
-            }
-            | InvalidBatch::TooLargeRecompressed { batch_bytes_max },
-        )) => AppendOutcome::TooLarge {
-            batch_bytes_max: batch_bytes_max as u64,
-        },
-        Err(why) => {
-            let text = why.to_string();
-            let char_count_max = REFUSAL_BYTES_MAX / size_of::<char>();
-            AppendOutcome::Failed(text.chars().take(char_count_max).collect())
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use corelog_base::model::{PartitionIndex, TopicId};
-
-    #[test]
-    fn only_consecutive_pieces_from_the_first_make_a_batch() {
-        let mut assembly = BatchAssembly::default();
-        let mut add = |position_bytes, bytes: &[u8]| {
-            let piece = BatchPiece {
-                partition: TopicPartition {
-                    topic: TopicId::ZERO,
-                    partition: PartitionIndex(0),
-                },
-                position_bytes,
-                total_bytes: 6,
-                bytes: bytes.into(),
-            };
-            assembly.add(Box::new(piece)).map(|whole| whole.bytes)
-        };
-        assert_eq!([add(2, b"xx"), add(4, b"xx")], [None, None]);
-        assert_eq!([add(0, b"yy"), add(4, b"yy")], [None, None]);
-        assert_eq!([add(0, b"zz"), add(0, b"ab")], [None, None]);
-        assert_eq!(
-            [add(2, b"cd"), add(4, b"ef")],
-            [None, Some(b"abcdef".into())]
-        );
-        assert_eq!(add(0, b"single"), Some(b"single".into()));
     }
 }

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use crate::command::{MarkerItem, PartitionError};
+use crate::command::MarkerItem;
+use crate::partition_error::PartitionError;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::mirror::is_mirror_epoch;

@@ -7,18 +7,19 @@ use std::time::Duration;
 use crate::call::{Call, ReplyTo};
 use crate::command::{
     AppendItem, AppendReply, AppendRequest, Command, GroupItem, GroupReply, ListOffsetsItem,
-    ListOffsetsReply, MarkerItem, MarkerSender, Message, OffsetAt, PartitionError, ReadClient,
-    TransactionItem,
+    ListOffsetsReply, MarkerItem, MarkerSender, Message, OffsetAt, TransactionItem,
 };
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
+use crate::read_item::ReadClient;
 use crate::share_command::ShareCommand;
-use crate::transaction_calls::dead_letters::append_outcome_of;
 use corelog_base::model::losses::ReplicaLosses;
 use corelog_base::model::share_state::StateResponse;
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, ProducerEpoch, ProducerId, ShardId,
     TopicPartition, TransactionFlow, TransactionOutcome, TransactionalId,
 };
+use corelog_base::record::InvalidBatch;
 use corelog_coordinator::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, ShareAnswer, ShareOffset, ShareRequest,
 };
@@ -28,7 +29,9 @@ use corelog_coordinator::transaction::{
 use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
 use corelog_partition::producer_refusal::ProducerRefusal;
-use corelog_peer::shard_call::{RepairPiece, Request, Response, SyncOutcome, Tracking};
+use corelog_peer::shard_call::{
+    AppendOutcome, REFUSAL_BYTES_MAX, RepairPiece, Request, Response, SyncOutcome, Tracking,
+};
 use corelog_peer::transaction_message::{MarkerResult, Verification, Verify, WriteMarkers};
 
 /// How long a batch of dead letters waits for followers.
@@ -334,6 +337,25 @@ fn marker_result_of(reply: AppendReply) -> MarkerResult {
             MarkerResult::CoordinatorFenced
         }
         Err(_) => MarkerResult::Retry,
+    }
+}
+
+fn append_outcome_of(reply: AppendReply) -> AppendOutcome {
+    match reply {
+        Ok(_) => AppendOutcome::Replicated,
+        Err(PartitionError::InvalidBatch(
+            InvalidBatch::TooLarge {
+                batch_bytes_max, ..
+            }
+            | InvalidBatch::TooLargeRecompressed { batch_bytes_max },
+        )) => AppendOutcome::TooLarge {
+            batch_bytes_max: batch_bytes_max as u64,
+        },
+        Err(why) => {
+            let text = why.to_string();
+            let char_count_max = REFUSAL_BYTES_MAX / size_of::<char>();
+            AppendOutcome::Failed(text.chars().take(char_count_max).collect())
+        }
     }
 }
 

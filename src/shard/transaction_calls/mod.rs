@@ -9,6 +9,7 @@
 //! Runs on: every shard. A connection opens with its first request, so a cluster without transactions has none.
 //! After a crash: nothing here survives. Producers repeat their batches, and the next coordinator sends the markers again.
 
+mod batch_assembly;
 pub mod calls;
 pub mod commit_sync;
 mod dead_letters;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use crate::context::ShardContext;
-use crate::transaction_calls::dead_letters::BatchAssembly;
+use crate::transaction_calls::batch_assembly::BatchAssembly;
 use crate::transaction_calls::link::REQUESTS_IN_FLIGHT_MAX;
 use crate::transaction_calls::local::LocalShards;
 use corelog_base::model::{BrokerEpoch, NodeId};

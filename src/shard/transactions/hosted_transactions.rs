@@ -11,10 +11,12 @@ use futures_lite::FutureExt;
 
 use crate::context::ShardContext;
 use crate::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
-use crate::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
+use crate::coordinators::hosted_coordinator::HostedCoordinator;
 use crate::coordinators::loader::{self, Unreadable};
-use crate::coordinators::state_writer::{StateWriter, apply_late_appends};
+use crate::coordinators::state_writer::StateWriter;
+use crate::coordinators::tasks::start_tasks;
 use crate::coordinators::tenure::{NotServing, Tenure};
+use crate::coordinators::writes::apply_late_appends;
 use crate::hosted::partition::HostedPartition;
 use crate::reply_group::ReplySlot;
 use crate::shared_budgets::Usage;

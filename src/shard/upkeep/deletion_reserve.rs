@@ -4,9 +4,9 @@
 
 use std::rc::Rc;
 
-use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
 use crate::log_dirs::reserve;
+use crate::partition_error::PartitionError;
 use corelog_base::model::Offset;
 use corelog_io::blocking;
 use corelog_io::disk::FileSystemSpace;

@@ -125,7 +125,7 @@ impl DiskWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::PartitionError;
+    use crate::partition_error::PartitionError;
     use crate::test_shard::TestShard;
     use corelog_writer::disk_guard::Room;
 

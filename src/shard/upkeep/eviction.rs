@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_log::remote_log;
 use crate::upkeep::deletion_reserve;
 use crate::upkeep::retention::Retention;
 use crate::upkeep::sealed_state::{self, StateError};

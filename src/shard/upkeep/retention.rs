@@ -17,11 +17,12 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
-use crate::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
+use crate::command::{DeleteBefore, DeleteRecordsReply};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log;
+use crate::hosted::remote_log::remote_log;
 use crate::hosted::table::PartitionTable;
+use crate::partition_error::PartitionError;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{deletion_reserve, single_start};
 use corelog_base::metrics::Deletion;
@@ -471,7 +472,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::hosted::damaged_segments::RepairState;
+    use crate::hosted::partition::damaged_segments::RepairState;
     use crate::test_shard::{TestShard, file_count, stored_checkpoint};
     use corelog_base::model::NodeId;
     use corelog_io::fs;

@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::{RecordBatchHeader, marker};

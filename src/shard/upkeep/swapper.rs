@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
+use crate::partition_error::PartitionError;
 use crate::upkeep::remover::Remover;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;

@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use corelog_base::config::{self, CompressionType, TopicConfig};
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::CHECK_STEP_BYTES;

@@ -93,8 +93,8 @@ impl HighWatermarkSaver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::PartitionError;
     use crate::hosted::partition::HostedPartition;
+    use crate::partition_error::PartitionError;
     use crate::test_shard::TestShard;
     use corelog_base::model::{NodeId, Offset};
     use corelog_io::{atomic_file, fs};

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::call::{Call, ReplyTo};
-use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError, ProducerTransaction};
+use crate::command::{AppendDone, AppendReply, AppendRequest, ProducerTransaction};
 use crate::context::ShardContext;
 use crate::continuing_producers::ContinuingProducers;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
@@ -18,6 +18,7 @@ use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::hosted::token::{AppendReceipt, AppendToken};
+use crate::partition_error::PartitionError;
 use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::checker::Checker;

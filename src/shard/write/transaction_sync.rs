@@ -4,10 +4,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::table::PartitionTable;
+use crate::partition_error::PartitionError;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transaction_calls::commit_sync::{COMMIT_SYNC_TIMEOUT, isr_hash, knows_of_commit_syncs};
 use corelog_base::config::transaction_defer_bytes_per_s;

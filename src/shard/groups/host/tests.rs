@@ -3,7 +3,7 @@
 mod transactions;
 
 use super::*;
-use crate::command::PartitionError;
+use crate::partition_error::PartitionError;
 use crate::test_shard::TestShard;
 use bytes::Bytes;
 use corelog_base::metrics::Counter;

@@ -4,10 +4,11 @@ use std::rc::Rc;
 
 use super::HostedGroups;
 use super::late_commits::Commit;
-use crate::command::{AppendReply, GroupReply, MarkerItem, PartitionError};
+use crate::command::{AppendReply, GroupReply, MarkerItem};
 use crate::coordinators::batches::VerifiedProducer;
-use crate::coordinators::state_writer::append_marker;
+use crate::coordinators::writes::append_marker;
 use crate::groups::batch::LogWrite;
+use crate::partition_error::PartitionError;
 use crate::reply_group::ReplySlot;
 use crate::verification::{VerifyRefusal, VerifyRequest};
 use corelog_coordinator::group::{CommitRequest, GroupError, OffsetTransaction};

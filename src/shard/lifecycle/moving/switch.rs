@@ -12,7 +12,6 @@ use futures_lite::future;
 
 use super::copy::{Pass, ReplicaCopy};
 use super::error::MoveError;
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{OpenReason, PartitionTable};
@@ -20,6 +19,7 @@ use crate::lifecycle::closed::Closed;
 use crate::lifecycle::deleter::{repeat_or_fail, set_all_aside};
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
+use crate::partition_error::PartitionError;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{single_start, slow_removal};
 use crate::write::intake::Intake;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
 use crate::log_dirs::LogDirIndex;
+use crate::partition_error::PartitionError;
 use crate::test_shard::TestShard;
 use corelog_base::model::Offset;
 use corelog_io::simulation::DiskFaults;

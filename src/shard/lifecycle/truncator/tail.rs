@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use super::{NotTruncated, Truncator};
-use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::OpenReason;
 use crate::lifecycle::replica_config::{log_settings, new_replica};
+use crate::partition_error::PartitionError;
 use corelog_base::model::Offset;
 use corelog_io::atomic_file;
 use corelog_io::event::Event;

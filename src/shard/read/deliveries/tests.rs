@@ -1,9 +1,9 @@
 use std::sync::{Arc, Weak};
 
 use crate::call::ReplyTo;
-use crate::command::{ReadDone, ReadItem};
 use crate::hosted::partition::HostedPartition;
 use crate::long_poll::LongPoll;
+use crate::read_item::{ReadDone, ReadItem};
 use crate::session_watch::{NewsSize, SessionChanges, Watch, is_quiet_at, take_news};
 use crate::test_shard::TestShard;
 use corelog_base::model::{LeaderEpoch, Offset};

@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::{LookUpError, Lookups};
-use crate::command::PartitionError;
-use crate::hosted::damaged_segments::DamagedRange;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log_with;
+use crate::hosted::partition::damaged_segments::DamagedRange;
+use crate::hosted::remote_log::remote_log_with;
+use crate::partition_error::PartitionError;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::DecompressionLimits;
 use corelog_io::clock::Monotonic;

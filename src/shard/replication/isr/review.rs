@@ -4,13 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::observe::metadata_of;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::missing;
+use crate::partition_error::PartitionError;
 use crate::replication::follower::inherited_losses::note_missed_batches;
 use crate::replication::isr::alter_partition::AlterPartitionQueue;
 use crate::replication::isr::transfers::LeadershipTransfers;

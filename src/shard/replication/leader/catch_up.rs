@@ -10,7 +10,7 @@ use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log_with;
+use crate::hosted::remote_log::remote_log_with;
 use crate::hosted::table::PartitionTable;
 use crate::partition_queue::PartitionQueue;
 use crate::replication::backlog::{self, Unreadable};

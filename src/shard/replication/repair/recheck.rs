@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::stored_batches::{StoredBatches, stored_extent};
 use crate::context::ShardContext;
-use crate::hosted::damaged_segments::RepairState;
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::partition::damaged_segments::RepairState;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::clock::Monotonic;

@@ -283,8 +283,8 @@ impl Scrubber {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::PartitionError;
     use crate::hosted::table::OpenReason;
+    use crate::partition_error::PartitionError;
     use crate::test_shard::TestShard;
     use corelog_base::model::NodeId;
     use corelog_io::fs;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::stored_batches::has_own_epoch;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::remote_log_with;
+use crate::hosted::remote_log::remote_log_with;
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Scan, Window};
 use crate::transaction_calls::calls::TransactionCalls;

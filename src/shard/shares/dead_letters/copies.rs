@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::Obstacle;
 use super::batch::{FULL_BATCH_BYTES, LetterBatch};
-use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use crate::read::lookups::Lookups;
 use crate::read::reader::Reader;
 use crate::shares::acquirer::{READ_BYTES_MIN, read_item};

@@ -10,7 +10,7 @@ pub mod writer;
 
 use std::sync::Arc;
 
-use crate::command::PartitionError;
+use crate::partition_error::PartitionError;
 
 /// Why dead letters cannot be written now. Their records stay archiving, and the write is retried.
 #[derive(Debug, thiserror::Error)]

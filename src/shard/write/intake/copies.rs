@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
 use crate::call::ReplyTo;
-use crate::command::{AppendDone, AppendReply, CopyItem, PartitionError};
+use crate::command::{AppendDone, AppendReply, CopyItem};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::token::AppendToken;
+use crate::partition_error::PartitionError;
 use crate::reply_group::{Complete, ReplyGroup};
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 use corelog_base::model::{Offset, TopicPartition};

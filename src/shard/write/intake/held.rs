@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
-use crate::command::{PartitionError, ProducerTransaction};
+use crate::command::ProducerTransaction;
 use crate::hosted::parked::UncheckedBatch;
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
 use corelog_base::model::TopicPartition;
 
 /// Each held partition's batches, in arrival order.

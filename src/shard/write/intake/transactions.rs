@@ -12,10 +12,11 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 
 use crate::call::Call;
-use crate::command::{AppendReply, MarkerItem, MarkerSender, PartitionError, ProducerTransaction};
+use crate::command::{AppendReply, MarkerItem, MarkerSender, ProducerTransaction};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::token::{AppendReceipt, AppendToken};
+use crate::partition_error::PartitionError;
 use crate::reply_group::ReplySlot;
 use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::mirror::MirrorState;

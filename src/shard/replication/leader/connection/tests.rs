@@ -1,7 +1,9 @@
 use super::*;
 use crate::call::ReplyTo;
-use crate::command::{AppendItem, AppendRequest, PartitionError, ReadItem, WatchItem};
+use crate::command::{AppendItem, AppendRequest, WatchItem};
 use crate::hosted::partition::HostedPartition;
+use crate::partition_error::PartitionError;
+use crate::read_item::ReadItem;
 use crate::session_watch::SessionChanges;
 use crate::test_shard::{TestShard, batch};
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, Offset};

@@ -7,28 +7,14 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
+use crate::hosted::remote_log::{remote_log, remote_log_with};
+use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{MetadataImage, RemotePointer};
+use corelog_metadata::MetadataImage;
 
 /// How long a leader delays deleting uploaded local segments while a follower rebuilds its log from the remote store (a reset). Otherwise
 /// the leader's local log start offset could move past the follower again before each reset completes.
 const EVICTION_HELD: Duration = Duration::from_secs(5);
-
-/// The state of the partition's remote log, if the remote store has any of its records.
-pub fn remote_log(image: &MetadataImage, id: TopicPartition) -> Option<RemotePointer> {
-    let pointer = image.remote_pointer(id).copied();
-    pointer.filter(|pointer| !pointer.is_empty())
-}
-
-/// The state of the partition's remote log, if the remote store has `offset`.
-pub fn remote_log_with(
-    image: &MetadataImage,
-    id: TopicPartition,
-    offset: Offset,
-) -> Option<RemotePointer> {
-    remote_log(image, id).filter(|pointer| (pointer.start..pointer.end).contains(&offset))
-}
 
 #[derive(Debug, Default)]
 pub struct ResetState {
@@ -153,7 +139,11 @@ impl HostedPartition {
                 .unwrap_or(local_start)
     }
 
-    pub(super) fn is_in_store(&self, offsets: Range<Offset>, context: &ShardContext) -> bool {
+    pub(in crate::hosted) fn is_in_store(
+        &self,
+        offsets: Range<Offset>,
+        context: &ShardContext,
+    ) -> bool {
         remote_log_with(&context.newest_image(), self.id(), offsets.start)
             .is_some_and(|pointer| offsets.end <= pointer.end)
     }

@@ -28,6 +28,8 @@ const STATE_FIELDS: &[&str] = &["bounds", "candidates", "verification"];
 const RESERVED: &[(&str, &[&str])] = &[
     ("ElectUnclean", &[]),
     ("Forfeit", &[]),
+    ("ReportLogEnd", &[]),
+    ("Withdraw", &[]),
     ("Removed", &[TRUNCATOR]),
     ("Remainder", &[TRUNCATOR]),
     ("TailTruncation", &[TRUNCATOR]),

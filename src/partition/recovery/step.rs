@@ -13,7 +13,7 @@
 //!
 //! A replica that is damaged or cannot write asks to withdraw instead, if another replica can lead.
 //! That is so in every row, except while the controller compares logs: its log may be the longer one.
-//! A leader sends that request only once it has begun to transfer its leadership.
+//! A leader sends that request only once its leadership transfer is due: see `request`.
 //!
 //! A replica that is not open has no role: see `request_at_start` and `request_of_closed`.
 
@@ -111,6 +111,10 @@ pub fn request_of_closed(
 }
 
 impl Step {
+    pub fn asks_to_withdraw(&self) -> bool {
+        matches!(self.request, Some(RequestedChange::Withdraw(_)))
+    }
+
     pub fn ends_read_only_wait(&self) -> bool {
         self.role == Role::ReadOnlyLeader && self.request == Some(RequestedChange::ElectUnclean)
     }

@@ -4,6 +4,8 @@
 //! Must never know: other partitions.
 //! Runs on: blocking threads, for several partitions in parallel.
 //! After a crash during recovery: the next start reaches the same result.
+//!
+//! `tail_removal` decides whether the bytes that a recovery truncates are deleted or set aside.
 
 pub(super) mod crash;
 pub mod gap;
@@ -17,6 +19,7 @@ pub mod rules;
 mod salvage;
 pub mod scan;
 pub mod sealed_scan;
+mod tail_removal;
 mod transaction_rewind;
 pub mod truncation;
 pub mod truncation_error;

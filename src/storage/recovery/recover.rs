@@ -21,8 +21,9 @@ use super::replay::Replay;
 use super::rules::RecoveryRules;
 pub use super::salvage::damaged_log::LostEntries;
 use super::scan::{ScanEnd, ScanStop};
-use super::truncation;
+use super::tail_removal::Tail;
 use super::unfinished::{ends_at_damage, ends_inside_batch};
+use super::{tail_removal, truncation};
 use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap;
 use crate::directory::partition_files::{self, PartitionFiles, remove_segment};
@@ -43,7 +44,6 @@ mod reading;
 mod table;
 
 pub use damage::Repair;
-use damage::Tail;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
@@ -224,10 +224,9 @@ impl Recovery<'_> {
         let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         let has_data_after = is_cut_short || self.has_distant_data(&replay)?;
-        let tail = self.judge_tail(checkpoint.as_ref().ok(), &replay, has_data_after)?;
-        if tail != Tail::Unsynced {
-            self.set_tail_aside(&replay, has_data_after, tail)?;
-        }
+        let is_damaged = self.is_tail_damaged(checkpoint.as_ref().ok(), &replay, has_data_after)?;
+        let removal = tail_removal::plan(self.crash, is_damaged);
+        self.prepare_tail_removal(&replay, has_data_after, removal)?;
         self.truncate_to_log_end(&replay, has_data_after)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
@@ -237,7 +236,7 @@ impl Recovery<'_> {
         if !self.truncations.is_empty() {
             let looks_torn = !has_data_after || ends_inside_batch(replay.end.stop);
             let may_be_torn = point.is_some() || was_never_checkpointed && looks_torn;
-            let is_explained = |cut: &LogTruncation| match (tail, cut.reason) {
+            let is_explained = |cut: &LogTruncation| match (removal.tail, cut.reason) {
                 (Tail::Suspect, TruncationReason::BadBatch(_)) => may_be_torn,
                 (
                     Tail::Unsynced | Tail::Unexplained,

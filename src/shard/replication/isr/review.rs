@@ -1,5 +1,6 @@
 //! Checks each replicated partition on demand and every `ROUND`. The check fails pending acks that can no longer succeed, and sends the
-//! replica's request to the controller: the one of `next_step`, or a leader's change of the ISR or the bounds.
+//! replica's request to the controller: `request_of_open` chooses that of `next_step`, or a leader's
+//! change of the ISR or the bounds.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,6 +24,7 @@ use corelog_io::executor;
 use corelog_metadata::{Loss, MetadataImage, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
 use corelog_partition::recovery::action::Action;
+use corelog_partition::recovery::request::request_of_open;
 use corelog_partition::recovery::step::{self, Role, Step};
 use corelog_partition::recovery::wait::Wait;
 use corelog_partition::recovery::{bounds, standing};
@@ -140,18 +142,14 @@ impl IsrReview {
         let as_leader = (step.role == Role::Leader)
             .then(|| self.lead(partition, state, image.nodes()))
             .flatten();
-        match step.request {
-            Some(RequestedChange::Withdraw(_)) if !self.transfers.may_withdraw(partition) => {
-                as_leader
-            }
-            Some(RequestedChange::ReportLogEnd(_))
-                if !standing::is_counted_on(state, context.me()) =>
-            {
-                note_missed_batches(partition, image);
-                step.request
-            }
-            request => request.or(as_leader),
+        let withdrawing = step
+            .asks_to_withdraw()
+            .then(|| self.transfers.begin_for_withdrawal(partition));
+        let request = request_of_open(context.me(), state, step.request, as_leader, withdrawing);
+        if request.may_have_missed_batches {
+            note_missed_batches(partition, image);
         }
+        request.change
     }
 
     fn log_lasting_wait(&self, partition: &HostedPartition, state: &Partition, step: &Step) {

@@ -27,6 +27,7 @@ use corelog_base::model::internal_topic::is_internal;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_metadata::{Partition, RequestedChange};
+use corelog_partition::recovery::request::Withdrawing;
 use corelog_writer::disk_guard::Room;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
@@ -212,13 +213,15 @@ impl LeadershipTransfers {
         Some(RequestedChange::TransferLeadership(successor))
     }
 
-    /// Whether this replica may ask to leave the ISR now. A leader first transfers leadership, because it might otherwise go on leading after
-    /// the controller has removed it. If no follower can take over, the leader names itself as successor.
-    pub fn may_withdraw(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> bool {
+    /// Begins the transfer that precedes a leader's withdrawal, and returns how far it is. If no
+    /// follower can take over, the leader names itself as successor.
+    pub fn begin_for_withdrawal(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> Withdrawing {
         self.begin(partition, Some(self.context.me()));
-        partition.leader_epoch().is_err()
-            || partition.check_usable().is_err()
-            || self.is_time(partition)
+        Withdrawing {
+            is_leader: partition.leader_epoch().is_ok(),
+            is_usable: partition.check_usable().is_ok(),
+            is_transfer_due: self.is_time(partition),
+        }
     }
 
     /// If this broker's disk is full, picks an in-sync follower that has disk space and all committed records. If there is no such

@@ -1,9 +1,9 @@
 //! What recovery does with damaged bytes. A partition without other replicas salvages its log: it keeps every intact batch. Any replica
-//! saves the bytes that it truncates in `__set_aside/`.
+//! saves the bytes that it truncates in `__set_aside/`, as `tail_removal` decides.
 
 use tracing::warn;
 
-use super::{CheckedSegments, Crash, Recovery};
+use super::{CheckedSegments, Recovery};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::directory::partition_files::{self, PartitionFiles};
 use crate::loss_marks::LossMark;
@@ -11,6 +11,7 @@ use crate::recovery::replay::Replay;
 use crate::recovery::salvage::Salvage;
 use crate::recovery::salvage::damaged_log::{DamagedLog, LostEntries};
 use crate::recovery::scan::{ScanStart, ScanStop};
+use crate::recovery::tail_removal::{Fate, Tail, TailRemoval};
 use crate::recovery::unfinished::has_distant_data;
 use crate::scrub_files;
 use crate::segment::abandoned_segments::holds_nothing;
@@ -32,18 +33,6 @@ pub enum Repair {
         /// The remote store has the records below this offset.
         remote_end: Option<Offset>,
     },
-}
-
-/// What the bytes after the last batch of a recovered log are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Tail {
-    /// The remains of unsynced writes, after a power loss.
-    Unsynced,
-    /// They look like that, but no power loss is known. A kill can also leave a gap between concurrent writes.
-    Unexplained,
-    /// They look damaged after a kill, where journal replay into an interrupted write can look the same.
-    Suspect,
-    Damaged,
 }
 
 impl Recovery<'_> {
@@ -153,22 +142,15 @@ impl Recovery<'_> {
         }
     }
 
-    pub(super) fn judge_tail(
+    pub(super) fn is_tail_damaged(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
         replay: &Replay,
         has_data_after: bool,
-    ) -> Result<Tail, FileError> {
+    ) -> Result<bool, FileError> {
         let (log, end) = (self.as_found(checkpoint, None), end_of(replay));
         let has_tail = has_data_after || !replay.unreachable.is_empty();
-        let is_damaged =
-            log.synced_end() > end.next_offset || has_tail && log.is_damaged_after(end)?;
-        Ok(match self.crash {
-            Crash::Kill if is_damaged => Tail::Suspect,
-            _ if is_damaged => Tail::Damaged,
-            Crash::PowerLoss { .. } => Tail::Unsynced,
-            Crash::Kill | Crash::Unknown => Tail::Unexplained,
-        })
+        Ok(log.synced_end() > end.next_offset || has_tail && log.is_damaged_after(end)?)
     }
 
     /// Marks a log that is about to be truncated at damage. Every other replica may have the same damage, so an open transaction may lose batches.
@@ -190,20 +172,22 @@ impl Recovery<'_> {
         }
     }
 
-    /// Saves in `__set_aside/` what `truncate_to_log_end` is about to remove, unless it is only an interrupted write. On a full disk, recovery
-    /// continues without saving those bytes: either they were never known to be synced, or the replica can fetch them again from its leader.
-    pub(super) fn set_tail_aside(
+    /// Does what `removal` requires before `truncate_to_log_end` removes the tail.
+    pub(super) fn prepare_tail_removal(
         &self,
         replay: &Replay,
         has_data_after: bool,
-        tail: Tail,
+        removal: TailRemoval,
     ) -> Result<(), FileError> {
-        if matches!(tail, Tail::Suspect | Tail::Damaged) {
+        if removal.marks_damage {
             self.mark_damage()?;
+        }
+        if removal.fate == Fate::Deleted {
+            return Ok(());
         }
         let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
         let mut reason = format!("recovery truncated the log at offset {}", end.next_offset);
-        if tail != Tail::Damaged {
+        if removal.tail != Tail::Damaged {
             reason += "; the crash may have interrupted a write there";
         }
         let keep = || {

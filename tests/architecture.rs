@@ -17,6 +17,8 @@ mod recovery_decisions;
 mod rules;
 #[path = "architecture/scanner.rs"]
 mod scanner;
+#[path = "architecture/unit_cycles.rs"]
+mod unit_cycles;
 
 use std::fs;
 use std::path::Path;
@@ -101,19 +103,43 @@ fn every_file_keeps_the_rules() {
     assert_none(&violations);
 }
 
+fn check_folder(folder: &str, check: impl FnOnce(&[Source<'_>])) {
+    let paths = rust_files()
+        .into_iter()
+        .filter(|path| path.starts_with(folder));
+    let files: Vec<_> = paths.map(|path| (read(&path), path)).collect();
+    let sources: Vec<_> = files
+        .iter()
+        .map(|(text, path)| Source { path, text })
+        .collect();
+    assert!(!sources.is_empty(), "{folder} has no files");
+    check(&sources);
+}
+
 #[test]
 fn the_files_of_sizing_form_no_import_cycle() {
     for folder in ["perf/sizing/src/", "perf/src/commands/sizing/"] {
-        let paths = rust_files()
-            .into_iter()
-            .filter(|path| path.starts_with(folder));
-        let files: Vec<_> = paths.map(|path| (read(&path), path)).collect();
-        let sources: Vec<_> = files
-            .iter()
-            .map(|(text, path)| Source { path, text })
-            .collect();
-        assert!(!sources.is_empty(), "{folder} has no files");
-        assert_eq!(import_cycles::find(&sources), None, "in {folder}");
+        check_folder(folder, |sources| {
+            assert_eq!(import_cycles::find(sources), None, "in {folder}");
+        });
+    }
+}
+
+#[test]
+fn the_files_of_the_data_path_form_no_import_cycle_but_the_named_ones() {
+    for folder in unit_cycles::CRATES {
+        check_folder(folder, |sources| {
+            let mut imports = unit_cycles::imports(sources);
+            for &(from, to, reason) in unit_cycles::MUTUAL_RECURSIONS {
+                let is_needed = imports.remove(&(from, to)) && imports.contains(&(to, from));
+                assert!(
+                    is_needed || !from.starts_with(folder),
+                    "{from} and {to} may import each other ({reason}) and do not"
+                );
+            }
+            let cycle = import_cycles::cycle_among(imports);
+            assert_eq!(cycle, None, "each of these files imports the next");
+        });
     }
 }
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::rules::Source;
 use super::scanner::{named_paths, tokens};
 
-type Module<'a> = Vec<&'a str>;
+pub type Module<'a> = Vec<&'a str>;
 
 /// The module of a file, from its crate's root.
-fn module_of(path: &str) -> Module<'_> {
+pub fn module_of(path: &str) -> Module<'_> {
     let (_, inside) = path.rsplit_once("src/").expect("a crate has a src folder");
     let mut module: Module<'_> = inside.trim_end_matches(".rs").split('/').collect();
     if matches!(module.last(), Some(&("mod" | "lib" | "main"))) {
@@ -53,6 +53,11 @@ pub fn find<'a>(sources: &[Source<'a>]) -> Option<Vec<&'a str>> {
             edges.extend(file_of(parent).map(|file| (*file, source.path)));
         }
     }
+    cycle_among(edges)
+}
+
+/// The files of one cycle among `edges`, each of which leads from a file to one that it depends on.
+pub fn cycle_among<'a>(mut edges: BTreeSet<(&'a str, &'a str)>) -> Option<Vec<&'a str>> {
     edges.retain(|(from, to)| from != to);
     // An edge to a file that depends on nothing is in no cycle.
     loop {

@@ -220,6 +220,51 @@ pub fn named_paths<'a>(tokens: &[Placed<'a>], root_word: &str) -> Vec<NamedPath<
     found
 }
 
+/// The paths of a file, whatever their first word is.
+#[derive(Default)]
+pub struct AllPaths<'a> {
+    pub imported: Vec<NamedPath<'a>>,
+    pub reexported: Vec<NamedPath<'a>>,
+    /// The paths outside `use` declarations and visibilities. A single word is a path too.
+    pub in_code: Vec<NamedPath<'a>>,
+}
+
+pub fn all_paths<'a>(tokens: &[Placed<'a>]) -> AllPaths<'a> {
+    let token = |at: usize| tokens.get(at).map(|placed| placed.token);
+    let end_of = |from: usize, end: char| {
+        let found = (from..tokens.len()).find(|at| token(*at) == Some(Token::Other(end)));
+        found.unwrap_or(tokens.len())
+    };
+    let mut paths = AllPaths::default();
+    let (mut at, mut visibility_end) = (0, None);
+    while at < tokens.len() {
+        match tokens[at].token {
+            Token::Ident("pub") => {
+                if token(at + 1) == Some(Token::Other('(')) {
+                    at = end_of(at, ')');
+                }
+                visibility_end = Some(at + 1);
+            }
+            Token::Ident("mod") => at += 1,
+            Token::Ident("use") if token(at + 1) != Some(Token::Other('<')) => {
+                let found = if visibility_end == Some(at) {
+                    &mut paths.reexported
+                } else {
+                    &mut paths.imported
+                };
+                collect_paths(tokens, at + 1, &[], found);
+                at = end_of(at, ';');
+            }
+            Token::Ident(_) if !is_inner(tokens, at) => {
+                collect_paths(tokens, at, &[], &mut paths.in_code);
+            }
+            _ => {}
+        }
+        at += 1;
+    }
+    paths
+}
+
 /// Collects the paths of the use tree that starts at token `start`. `above` is their common prefix.
 fn collect_paths<'a>(
     tokens: &[Placed<'a>],

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::checkpoint::CheckpointDamage;
 use crate::index::offset_index::IndexDamage;
-use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
+use crate::leader_epochs::LeaderEpochsDamage;
 use crate::producers::producer_snapshot::SnapshotDamage;
 use crate::recovery::scan::BadBatch;
 use crate::transactions::index_check::TransactionFault;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::log_dir::LogDir;
 
-/// One removal's part of [`Removals::pending_bytes`]. Dropping it releases the rest.
+/// One removal's part of `Removals::pending_bytes`. Dropping it releases the rest.
 pub struct PendingBytes {
     log_dir: LogDir,
     bytes: u64,

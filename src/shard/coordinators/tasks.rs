@@ -1,11 +1,14 @@
 //! Starts and ends a coordinator's tasks, and runs its timer.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::coordinators::hosted_coordinator::HostedCoordinator;
-use crate::coordinators::tenure::TICK_MIN;
 use crate::coordinators::writes;
 use corelog_io::executor;
+
+/// The shortest wait of a coordinator's timer.
+const TICK_MIN: Duration = Duration::from_millis(1);
 
 /// Starts the tasks that run until the coordinator resigns.
 pub fn start_tasks<H: HostedCoordinator>(hosted: &Rc<H>) {

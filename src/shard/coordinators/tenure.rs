@@ -3,16 +3,12 @@
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
 use corelog_metadata::MetadataImage;
-
-/// The shortest wait of a coordinator's timer.
-pub(super) const TICK_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {

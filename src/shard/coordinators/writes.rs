@@ -15,8 +15,7 @@ use crate::partition_error::PartitionError;
 use crate::reply_group::ReplySlot;
 use corelog_base::record::InvalidBatch;
 use corelog_base::record::marker::MARKER_BYTES_MAX;
-use corelog_coordinator::WriteOutcome;
-use corelog_coordinator::WriteRefused;
+use corelog_coordinator::{WriteOutcome, WriteRefused};
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 

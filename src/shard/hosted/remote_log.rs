@@ -1,8 +1,7 @@
 //! Finds a partition's remote log in the metadata.
 
 use corelog_base::model::{Offset, TopicPartition};
-use corelog_metadata::MetadataImage;
-use corelog_metadata::RemotePointer;
+use corelog_metadata::{MetadataImage, RemotePointer};
 
 /// The state of the partition's remote log, if the remote store has any of its records.
 pub fn remote_log(image: &MetadataImage, id: TopicPartition) -> Option<RemotePointer> {

@@ -14,7 +14,7 @@
 //!
 //! Owns: the formats, the space in a ring, and replay into segment files.
 //! Must never know: when a block is written or freed (see the `corelog-writer` crate), or what a batch's records mean.
-//! Runs on: blocking threads, except for `block`, `summary` and `ring`, which do no I/O.
+//! Runs on: blocking threads, except for `block`, `summary`, `recent_summaries` and `ring`, which do no I/O.
 //! After a crash: the entries are written into their segments before each partition is recovered. The rings get a new identity once those
 //! segments are synced, so a block is never replayed after its log has been appended to again.
 //!

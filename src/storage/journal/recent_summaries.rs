@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::BufMut;
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 
 use crate::journal::block::BlockBuilder;
 use crate::journal::entry::ENTRY_HEAD_BYTES;

@@ -18,7 +18,7 @@ use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::planted::Planted;
 
-use super::{Log, SegmentView};
+use super::Log;
 
 /// Where to find the bytes that a reader has asked for.
 pub enum ReadPlan {

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use crate::checkpoint::CheckpointDamage;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
-use corelog_io::fs::File;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TruncationError {

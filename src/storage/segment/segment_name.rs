@@ -2,7 +2,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use corelog_base::model::Offset;
-use corelog_io::dir;
 
 /// Kafka's names are 20 digits wide, so that they sort as their offsets do.
 const DIGITS: usize = 20;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 
+use procfs::net::{self, RouteEntry};
 use serde::Serialize;
 
 /// All packets between addresses of the same machine use this interface.
@@ -32,15 +33,18 @@ impl Interface {
         let IpAddr::V4(remote) = remote.to_canonical() else {
             return None;
         };
-        route_to(remote, &fs::read_to_string("/proc/net/route").ok()?).map(Self)
+        route_to(remote, net::route().ok()?).map(Self)
     }
 
     /// Reads the interface's current counters.
     pub fn bytes(&self) -> Option<InterfaceBytes> {
         let speed = fs::read_to_string(format!("/sys/class/net/{}/speed", self.0));
+        let status = net::dev_status().ok()?.remove(&self.0)?;
         Some(InterfaceBytes {
+            name: status.name,
+            received_bytes: status.recv_bytes,
+            sent_bytes: status.sent_bytes,
             speed_mbit_per_s: speed.ok().and_then(|speed| speed.trim().parse().ok()),
-            ..bytes_of(&self.0, &fs::read_to_string("/proc/net/dev").ok()?)?
         })
     }
 }
@@ -56,37 +60,19 @@ impl InterfaceBytes {
     }
 }
 
-/// Finds the interface for `remote` in /proc/net/route, by the longest matching prefix. The lines are `Iface Destination Gateway Flags RefCnt
-/// Use Metric Mask ...`, with hexadecimal addresses in native byte order.
-fn route_to(remote: Ipv4Addr, table: &str) -> Option<String> {
-    let remote = u32::from_ne_bytes(remote.octets());
-    let route = |line: &str| {
-        let fields: Vec<_> = line.split_ascii_whitespace().collect();
-        let address = |field: usize| u32::from_str_radix(fields.get(field)?, 16).ok();
-        let (destination, mask) = (address(1)?, address(7)?);
-        (remote & mask == destination).then(|| (mask.count_ones(), fields[0].to_owned()))
-    };
-    let routes = table.lines().skip(1).filter_map(route);
-    routes.max_by_key(|(ones, _)| *ones).map(|(_, name)| name)
-}
-
-/// Reads an interface's counters from /proc/net/dev: `name: received-bytes packets errs drop fifo frame compressed multicast sent-bytes ...`.
-fn bytes_of(name: &str, table: &str) -> Option<InterfaceBytes> {
-    let line = table
-        .lines()
-        .find_map(|line| line.trim_start().strip_prefix(name)?.strip_prefix(':'))?;
-    let mut fields = line.split_ascii_whitespace();
-    Some(InterfaceBytes {
-        name: name.to_owned(),
-        received_bytes: fields.next()?.parse().ok()?,
-        sent_bytes: fields.nth(7)?.parse().ok()?,
-        speed_mbit_per_s: None,
-    })
+/// The interface of the route with the longest prefix that matches `remote`.
+fn route_to(remote: Ipv4Addr, routes: Vec<RouteEntry>) -> Option<String> {
+    (routes.into_iter())
+        .filter(|route| remote & route.mask == route.destination)
+        .max_by_key(|route| route.mask)
+        .map(|route| route.iface)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use procfs::FromRead;
+    use procfs::net::RouteEntries;
 
     #[test]
     fn the_narrowest_route_names_the_interface() {
@@ -104,10 +90,15 @@ mod tests {
             line("eth1", [10, 1, 0, 0], [255, 255, 0, 0]),
         ]
         .join("\n");
-        let route = |address| route_to(address, &table);
+        let route = |address| {
+            route_to(
+                address,
+                RouteEntries::from_read(table.as_bytes()).unwrap().0,
+            )
+        };
         assert_eq!(route(Ipv4Addr::new(10, 1, 2, 3)).as_deref(), Some("eth1"));
         assert_eq!(route(Ipv4Addr::new(10, 2, 2, 3)).as_deref(), Some("eth0"));
-        assert_eq!(route_to(Ipv4Addr::new(10, 1, 2, 3), ""), None);
+        assert_eq!(route_to(Ipv4Addr::new(10, 1, 2, 3), Vec::new()), None);
     }
 
     #[test]
@@ -118,9 +109,6 @@ mod tests {
             here,
             Interface::between(ip("127.0.0.1"), ip("127.0.0.2")).unwrap()
         );
-        let table = "Inter-| Receive\n face |bytes\n    lo: 10 1 0 0 0 0 0 0 20 1 0 0 0 0 0 0\n lo2: 3 1 0 0 0 0 0 0 4 1\n";
-        let bytes = bytes_of("lo", table).unwrap();
-        assert_eq!((bytes.received_bytes, bytes.sent_bytes), (10, 20));
-        assert!(here.bytes().is_some());
+        assert_eq!(here.bytes().unwrap().name, "lo");
     }
 }

@@ -1,7 +1,6 @@
 //! Measures the CPU use of the whole machine, so that a report can show interference from other programs.
 
-use std::fs;
-
+use procfs::{CurrentSI, KernelStats};
 use serde::{Deserialize, Serialize};
 
 /// The machine's CPU time so far, in ticks over all cores.
@@ -24,7 +23,17 @@ pub struct MachineShare {
 
 impl MachineCpu {
     pub fn take() -> Self {
-        parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
+        KernelStats::current().map(Self::of).unwrap_or_default()
+    }
+
+    /// Guest time is included in user time.
+    fn of(KernelStats { total, .. }: KernelStats) -> Self {
+        let interrupts = total.irq.unwrap_or(0) + total.softirq.unwrap_or(0);
+        Self {
+            busy: total.user + total.nice + total.system + interrupts,
+            idle: total.idle + total.iowait.unwrap_or(0),
+            steal: total.steal.unwrap_or(0),
+        }
     }
 
     /// Returns the machine's CPU use since `earlier`. `measured_s` is the CPU time that the broker and this tool used in that interval.
@@ -45,31 +54,20 @@ impl MachineCpu {
     }
 }
 
-/// Parses the first line of /proc/stat: `cpu user nice system idle iowait irq softirq steal guest guest_nice`. Guest time is included in
-/// user time.
-fn parse(stat: &str) -> MachineCpu {
-    let line = stat.lines().next().unwrap_or_default();
-    let ticks: Vec<u64> = line
-        .split_ascii_whitespace()
-        .skip(1)
-        .filter_map(|field| field.parse().ok())
-        .collect();
-    let at = |index: usize| ticks.get(index).copied().unwrap_or(0);
-    MachineCpu {
-        busy: at(0) + at(1) + at(2) + at(5) + at(6),
-        idle: at(3) + at(4),
-        steal: at(7),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use procfs::{FromReadSI, current_system_info};
+
+    fn parse(ticks: &str) -> MachineCpu {
+        let stat = format!("cpu  {ticks}\nctxt 1\nbtime 1\nprocesses 1\n");
+        MachineCpu::of(KernelStats::from_read(stat.as_bytes(), current_system_info()).unwrap())
+    }
 
     #[test]
     fn stolen_time_is_neither_busy_nor_idle() {
-        let before = parse("cpu  0 0 0 0 0 0 0 0 0 0\n");
-        let after = parse("cpu  30 5 10 30 10 2 3 10 30 0\ncpu0 1 2 3\n");
+        let before = parse("0 0 0 0 0 0 0 0 0 0");
+        let after = parse("30 5 10 30 10 2 3 10 30 0");
         let share = after.since(
             &before,
             10.0 / rustix::param::clock_ticks_per_second() as f64,

@@ -15,9 +15,10 @@ pub use machine::{MachineCpu, MachineShare};
 pub use volume::{VolumeUse, device_name};
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 
+use procfs::ProcResult;
+use procfs::process::{Process, Stat, Task};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,16 @@ struct CpuTime {
     system_s: f64,
 }
 
+impl CpuTime {
+    fn of(stat: &Stat) -> Self {
+        let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
+        Self {
+            user_s: seconds(stat.utime),
+            system_s: seconds(stat.stime),
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct ThreadCpu {
     name: String,
@@ -59,6 +70,19 @@ struct ThreadCpu {
     runnable_s: Option<f64>,
     voluntary_switches: u64,
     involuntary_switches: u64,
+}
+
+impl ThreadCpu {
+    fn of(task: &Task) -> ProcResult<Self> {
+        let (stat, status) = (task.stat()?, task.status()?);
+        Ok(Self {
+            time: CpuTime::of(&stat),
+            name: stat.comm,
+            runnable_s: (task.schedstat().ok()).map(|times| times.run_delay as f64 / 1e9),
+            voluntary_switches: status.voluntary_ctxt_switches.unwrap_or(0),
+            involuntary_switches: status.nonvoluntary_ctxt_switches.unwrap_or(0),
+        })
+    }
 }
 
 /// A snapshot of the resource use of a process and its threads.
@@ -86,49 +110,32 @@ struct DiskBytes {
 
 impl CpuSnapshot {
     pub fn take(pid: Pid) -> io::Result<Self> {
-        let directory = format!("/proc/{}", pid.0);
-        let stat = fs::read_to_string(format!("{directory}/stat"))?;
-        let process = parse_stat(&stat)?;
-        if process.is_zombie {
+        let process = Process::new(pid.0.cast_signed()).map_err(io::Error::other)?;
+        let stat = process.stat().map_err(io::Error::other)?;
+        if stat.state == 'Z' {
             return Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("process {} has exited", pid.0),
             ));
         }
-        let mut threads = BTreeMap::new();
-        for task in fs::read_dir(format!("{directory}/task"))? {
-            let task = task?;
-            // Skip a thread whose `stat` cannot be read: it may have exited during this scan.
-            let (Some(tid), Ok(stat)) = (
-                task.file_name().to_str().and_then(|tid| tid.parse().ok()),
-                fs::read_to_string(task.path().join("stat")),
-            ) else {
-                continue;
-            };
-            let status = fs::read_to_string(task.path().join("status")).unwrap_or_default();
-            let mut thread = parse_stat(&stat)?.thread;
-            thread.voluntary_switches = number_after(&status, "voluntary_ctxt_switches:");
-            thread.involuntary_switches = number_after(&status, "nonvoluntary_ctxt_switches:");
-            let schedstat = fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
-            let runnable_ns = schedstat.split(' ').nth(1);
-            thread.runnable_s = runnable_ns.and_then(|ns| Some(ns.parse::<f64>().ok()? / 1e9));
-            threads.insert(tid, thread);
-        }
-        let status = fs::read_to_string(format!("{directory}/status"))?;
-        // This may fail, because only root or the process's owner may read /proc/PID/io.
-        let disk = fs::read_to_string(format!("{directory}/io")).map(|io| DiskBytes {
-            written: number_after(&io, "write_bytes:"),
-            read: number_after(&io, "read_bytes:"),
-        });
+        // A thread that cannot be read has exited during this scan.
+        let threads = (process.tasks().map_err(io::Error::other)?.flatten())
+            .filter_map(|task| Some((task.tid.cast_unsigned(), ThreadCpu::of(&task).ok()?)))
+            .collect();
+        let status = process.status().map_err(io::Error::other)?;
         let groups = ControlGroups::of(pid);
         Ok(Self {
             pid,
-            process: process.thread.time,
+            process: CpuTime::of(&stat),
             threads,
-            started_ticks: process.started_ticks,
-            rss_bytes: number_after(&status, "VmRSS:") * 1024,
-            rss_peak_bytes: number_after(&status, "VmHWM:") * 1024,
-            disk: disk.ok(),
+            started_ticks: stat.starttime,
+            rss_bytes: status.vmrss.unwrap_or(0) * 1024,
+            rss_peak_bytes: status.vmhwm.unwrap_or(0) * 1024,
+            // Only root and the process's owner may read these.
+            disk: process.io().ok().map(|io| DiskBytes {
+                written: io.write_bytes,
+                read: io.read_bytes,
+            }),
             cpu_quota_cores: groups.cpu_quota_cores(),
             volumes: VolumeUse::all_of(pid, &groups),
         })
@@ -298,86 +305,16 @@ impl ThreadUse {
     }
 }
 
-/// A line of /proc/PID/stat.
-struct Stat {
-    thread: ThreadCpu,
-    started_ticks: u64,
-    /// The process has exited but has not been reaped.
-    is_zombie: bool,
-}
-
-/// Parses /proc/PID/stat. The process name is in parentheses and may contain any character, so fields are counted from the last `)`.
-fn parse_stat(stat: &str) -> io::Result<Stat> {
-    let malformed = || {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("cannot parse /proc/PID/stat: {stat:?}"),
-        )
-    };
-    let (open, close) = (
-        stat.find('(').ok_or_else(malformed)?,
-        stat.rfind(')').ok_or_else(malformed)?,
-    );
-    let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
-    let fields: Vec<&str> = stat[close + 1..].split_ascii_whitespace().collect();
-    let ticks = |field: usize| {
-        fields
-            .get(field)
-            .and_then(|field| field.parse::<u64>().ok())
-            .ok_or_else(malformed)
-    };
-    let time = CpuTime {
-        user_s: ticks(11)? as f64 / ticks_per_second,
-        system_s: ticks(12)? as f64 / ticks_per_second,
-    };
-    Ok(Stat {
-        thread: ThreadCpu {
-            name: stat[open + 1..close].to_owned(),
-            time,
-            runnable_s: None,
-            voluntary_switches: 0,
-            involuntary_switches: 0,
-        },
-        started_ticks: ticks(19)?,
-        is_zombie: fields.first() == Some(&"Z"),
-    })
-}
-
-/// Returns the number after `name` at the start of a line, or 0 if there is none.
-fn number_after(text: &str, name: &str) -> u64 {
-    let line = text.lines().find_map(|line| line.strip_prefix(name));
-    line.and_then(|rest| rest.split_ascii_whitespace().next())
-        .and_then(|number| number.parse().ok())
-        .unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_thread_name_with_brackets_and_spaces_does_not_shift_the_fields() {
-        let ticks = rustix::param::clock_ticks_per_second();
-        let stat = format!(
-            "7 (a ) (b) S 1 7 7 0 -1 4194560 1 0 0 0 {} {} 0 0 20 0 1 0 99 0",
-            ticks * 3,
-            ticks
-        );
-        let Stat {
-            thread,
-            started_ticks,
-            is_zombie,
-        } = parse_stat(&stat).unwrap();
-        assert_eq!((started_ticks, is_zombie), (99, false));
-        assert_eq!(thread.name, "a ) (b");
-        assert_eq!(
-            thread.time,
-            CpuTime {
-                user_s: 3.0,
-                system_s: 1.0
-            }
-        );
-        assert!(parse_stat("7 (a) S 1").is_err());
+        let named = std::thread::Builder::new().name("a ) (b".to_owned());
+        let snapshot = named.spawn(|| CpuSnapshot::take(Pid::this())).unwrap();
+        let threads = snapshot.join().unwrap().unwrap().threads;
+        assert!(threads.values().any(|thread| thread.name == "a ) (b"));
     }
 
     #[test]

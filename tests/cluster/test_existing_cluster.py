@@ -79,6 +79,7 @@ def test_reproduce_kills_only_through_commands_and_cleans_up_after_an_interrupti
         assert all(load["audit"]["outcome"] == "passed" and load["end_to_end_uncertainty_ms"] > 0 for load in report["loads"].values())
         assert [worker["clock"]["uncertainty_ms"] > 0 for worker in report["workers"]] == [True, True]
         costs = json.loads((first / "unit-costs.json").read_text())
+        assert all(cost["written_per_byte"] >= 1 for cost in costs["replication"]["costs"])
         assert costs["replication"]["brokers"] == 3 and not costs["provenance"]["broker"]["processes"]
         assert [machine["node_id"] for machine in costs["provenance"]["broker"]["machines"]] == [3, 1, 2]
         assert topics(cluster) == before

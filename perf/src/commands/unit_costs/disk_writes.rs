@@ -29,7 +29,7 @@ const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;
 const FLUSH_BATCH_BYTES_MAX: u64 = 1_000_000;
 const FLUSH_DURATION_MIN: Duration = Duration::from_millis(200);
 /// How long to wait for the broker to write the log bytes that it still holds in its ack buffers (page-cache files): the default `flush.ms`.
-const ACK_BUFFER_WAIT: Duration = Duration::from_secs(1);
+pub const ACK_BUFFER_WAIT: Duration = Duration::from_secs(1);
 /// The run that forces each partition's pending batches to disk is tried up to this many times, because it can miss a partition with a slow leader.
 const FLUSH_ATTEMPTS_MAX: usize = 5;
 

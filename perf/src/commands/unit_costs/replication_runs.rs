@@ -3,12 +3,14 @@
 //! then with two followers. Brokers are busier in these two runs and so spend less CPU per byte, so the runs give only the ratio of the two costs.
 
 use super::cost::{ByteCheck, Check, Costs, Part};
+use super::disk_writes::ACK_BUFFER_WAIT;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Shape};
+use super::measurement::{self, Measurement, Shape, run_arguments};
 use super::quiet::Quiet;
 use super::replica_cost::ReplicaCost;
 use super::report::ReplicationCosts;
+use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::security;
@@ -147,11 +149,16 @@ impl<'a> ReplicationRuns<'a> {
 
     fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Measurement), UnitCostsError> {
         self.quiet.wait()?;
-        let used = self.run(&Shape {
-            name: format!("{}, replication factor {REPLICATION_FACTOR}", shape.name),
-            replication_factor: REPLICATION_FACTOR,
-            ..shape.clone()
-        })?;
+        let topic = temporary_name();
+        (self.cluster).create_topic(&topic, shape.partitions, REPLICATION_FACTOR, &[])?;
+        let used = self.run_and_delete(
+            topic,
+            Shape {
+                name: format!("{}, replication factor {REPLICATION_FACTOR}", shape.name),
+                replication_factor: REPLICATION_FACTOR,
+                ..shape.clone()
+            },
+        )?;
         Ok((used, self.measurements.last().expect("it has run").clone()))
     }
 
@@ -161,39 +168,65 @@ impl<'a> ReplicationRuns<'a> {
         replication_factor: u16,
     ) -> Result<Used, UnitCostsError> {
         self.quiet.wait()?;
-        let topic = format!("corelog-perf-copies-{:08x}", rand::random::<u32>());
+        let topic = temporary_name();
         self.cluster.create_topic_on(
             &topic,
             shape.partitions,
             &self.brokers[..replication_factor.into()],
         )?;
-        let used = self.run(&Shape {
-            name: format!(
-                "{}, one leader, {} followers",
-                shape.name,
-                replication_factor - 1
-            ),
-            topic: Some(topic.clone()),
-            rate_bytes_per_s: shape
-                .rate_bytes_per_s
-                .map(|rate| rate.min(self.led_bytes_per_s_max)),
-            replication_factor,
-            ..shape.clone()
-        });
+        self.run_and_delete(
+            topic,
+            Shape {
+                name: format!(
+                    "{}, one leader, {} followers",
+                    shape.name,
+                    replication_factor - 1
+                ),
+                rate_bytes_per_s: shape
+                    .rate_bytes_per_s
+                    .map(|rate| rate.min(self.led_bytes_per_s_max)),
+                replication_factor,
+                ..shape.clone()
+            },
+        )
+    }
+
+    fn run_and_delete(&mut self, topic: String, mut shape: Shape) -> Result<Used, UnitCostsError> {
+        shape.topic = Some(topic.clone());
+        let used = self.run(&topic, &shape);
         let deleted = self.cluster.delete_topic(&topic);
         used.and_then(|used| Ok(deleted.map(|()| used)?))
     }
 
-    fn run(&mut self, shape: &Shape) -> Result<Used, UnitCostsError> {
-        let (measurement, report) = measurement::run(&self.flags, shape, self.interrupt)?;
+    /// Disk writes count over the whole run and until the ack buffers are empty. The measured window
+    /// is only a few of their flushes long, so it would miss up to one flush in five.
+    fn run(&mut self, topic: &str, shape: &Shape) -> Result<Used, UnitCostsError> {
+        let topic = self.cluster.await_topic(topic, shape.partitions)?;
+        let arguments = run_arguments(&self.flags, shape)?;
+        let (ran, whole) = run::metered(&arguments, &self.flags.bootstrap, || {
+            let ran = measurement::run(&self.flags, shape, self.interrupt);
+            std::thread::sleep(ACK_BUFFER_WAIT);
+            ran
+        })?;
+        let (measurement, report) = ran?;
         self.measurements.push(measurement);
-        Used::of(&report, self.brokers.len()).ok_or(UnitCostsError::NoCpu)
+        // The log also has the records of attempts that missed their rate.
+        let record_count: i64 = self.cluster.end_offsets(&topic)?.iter().sum();
+        let payload_bytes = record_count as f64 * report.workload.message_size as f64;
+        let written_bytes = whole.broker.and_then(|used| used.disk_written_bytes);
+        written_bytes
+            .and_then(|bytes| Used::of(&report, self.brokers.len(), bytes as f64 / payload_bytes))
+            .ok_or(UnitCostsError::NoCpu)
     }
+}
+
+fn temporary_name() -> String {
+    format!("corelog-perf-copies-{:08x}", rand::random::<u32>())
 }
 
 impl Used {
     /// Extracts the resource use from a run's report. None unless all brokers were measured.
-    fn of(report: &Report, broker_count: usize) -> Option<Self> {
+    fn of(report: &Report, broker_count: usize, written_gb: f64) -> Option<Self> {
         let step = report
             .steps
             .first()
@@ -213,7 +246,7 @@ impl Used {
         Some(Self {
             first_cpu_s,
             others_cpu_s: cpu.broker_cpu_s_per_gb? - first_cpu_s,
-            written_gb: step.write_amplification?,
+            written_gb,
             between_brokers_gb: between_bytes as f64 / 1e9 / cpu.payload_gb,
             framed_gb: step.wire_mb_per_s / step.sent_mb_per_s,
         })

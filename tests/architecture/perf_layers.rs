@@ -9,7 +9,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ("plural", ""),
     (
         "input",
-        "bootstrap interrupt units quantity replay_from spelling text_file settings_file withheld_login",
+        "bootstrap interrupt units quantity replay_from spelling yaml text_file settings_file withheld_login",
     ),
     ("output", "plural columns escape page progress"),
     ("probe", "clock histogram cpu broker_metrics send_queues"),

@@ -1,23 +1,25 @@
-//! Reads a YAML file of settings. An unknown key is an error, because an ignored typo would measure something that the author did not intend.
+//! The values and errors of workload and driver files. An unknown key is an error, because an
+//! ignored typo would measure something that the author did not intend.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::RangeInclusive;
 use std::path::Path;
 
 use corelog_base::config::properties_entries;
-use serde_norway::{Mapping, Value};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use crate::input::spelling::{did_you_mean, nearest};
+use crate::input::spelling::did_you_mean;
 use crate::input::text_file;
+use crate::input::yaml::{self, Node, YamlError};
 
 /// An error in a settings file. The message names the file and the key.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("{file}: {source}")]
     Read { file: String, source: io::Error },
-    #[error("{file}: not a YAML mapping of settings: {reason}")]
-    Syntax { file: String, reason: String },
+    #[error("{file}: {reason}")]
+    Yaml { file: String, reason: YamlError },
     #[error("{file}: unknown key '{key}'{}", did_you_mean(*.suggestion))]
     UnknownKey {
         file: String,
@@ -41,213 +43,104 @@ pub enum FileError {
     },
 }
 
-pub struct SettingsFile {
-    file: String,
-    entries: BTreeMap<String, Value>,
+pub fn read(path: &Path) -> Result<String, FileError> {
+    text_file::read(path).map_err(|source| FileError::Read {
+        file: path.display().to_string(),
+        source,
+    })
 }
 
-impl SettingsFile {
-    pub fn read(path: &Path, known: &[&'static str]) -> Result<Self, FileError> {
-        Self::read_any_keys(path)?.with_keys(known)
-    }
+pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, FileError> {
+    yaml::parse(text).map_err(|reason| FileError::Yaml {
+        file: file.to_owned(),
+        reason,
+    })
+}
 
-    /// Reads the file without rejecting unknown keys, for a caller that looks at one key before it calls `with_keys`.
-    pub fn read_any_keys(path: &Path) -> Result<Self, FileError> {
-        let file = path.display().to_string();
-        match text_file::read(path) {
-            Ok(text) => Self::parse_any_keys(file, &text),
-            Err(source) => Err(FileError::Read { file, source }),
+/// The OpenMessaging Benchmark reads YAML 1.1, which allows `100_000`, and accepts quoted numbers.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "Node")]
+pub struct Number<const MIN: u64 = 0, const MAX: u64 = { u64::MAX }>(pub f64);
+
+impl<const MIN: u64, const MAX: u64> TryFrom<Node> for Number<MIN, MAX> {
+    type Error = String;
+
+    fn try_from(node: Node) -> Result<Self, String> {
+        match node.to_string().replace('_', "").parse() {
+            Ok(number) if (MIN as f64..=MAX as f64).contains(&number) => Ok(Self(number)),
+            _ if MAX == u64::MAX => Err(format!("must be a number, not '{node}'")),
+            _ => Err(format!("must be from {MIN} to {MAX}, not '{node}'")),
         }
     }
+}
 
-    #[cfg(test)]
-    pub fn parse(file: String, text: &str, known: &[&'static str]) -> Result<Self, FileError> {
-        Self::parse_any_keys(file, text)?.with_keys(known)
+impl Number {
+    pub fn whole(self) -> Option<u32> {
+        u32::try_from(self.0 as u64)
+            .ok()
+            .filter(|_| self.0.fract() == 0.0)
     }
+}
 
-    pub fn parse_any_keys(file: String, text: &str) -> Result<Self, FileError> {
-        let syntax = |reason: String| FileError::Syntax {
-            file: file.clone(),
-            reason,
-        };
-        // Parse into `Mapping`, which rejects duplicate keys. A standard library map would silently keep the last.
-        let mapping: Mapping =
-            serde_norway::from_str(text).map_err(|error| syntax(error.to_string()))?;
-        Self::of_mapping(file, mapping)
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "Node")]
+pub struct Count(pub u32);
+
+impl TryFrom<Node> for Count {
+    type Error = String;
+
+    fn try_from(node: Node) -> Result<Self, String> {
+        let refusal = format!("must be a whole number, not '{node}'");
+        let whole = <Number>::try_from(node).ok().and_then(Number::whole);
+        whole.map(Self).ok_or(refusal)
     }
+}
 
-    fn of_mapping(file: String, mapping: Mapping) -> Result<Self, FileError> {
-        let syntax = |reason: String| FileError::Syntax {
-            file: file.clone(),
-            reason,
-        };
-        let entries = mapping
-            .into_iter()
-            .map(|(key, value)| match key {
-                Value::String(key) => Ok((key, value)),
-                key => Err(syntax(format!("{} is not a valid key", shown(&key)))),
-            })
-            .collect::<Result<BTreeMap<_, _>, _>>()?;
-        Ok(Self { file, entries })
-    }
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq)]
+#[serde(try_from = "Node")]
+pub enum Switch {
+    On,
+    Off,
+}
 
-    /// Rejects every key that is not in `known`.
-    pub fn with_keys(self, known: &[&'static str]) -> Result<Self, FileError> {
-        match self
-            .entries
-            .keys()
-            .find(|key| !known.contains(&key.as_str()))
-        {
-            Some(key) => Err(FileError::UnknownKey {
-                suggestion: nearest(key, known.iter().copied()),
-                key: key.clone(),
-                file: self.file,
-            }),
-            None => Ok(self),
+impl TryFrom<Node> for Switch {
+    type Error = String;
+
+    fn try_from(node: Node) -> Result<Self, String> {
+        match node.to_string().to_lowercase().as_str() {
+            "true" | "yes" | "on" => Ok(Self::On),
+            "false" | "no" | "off" => Ok(Self::Off),
+            _ => Err(format!("must be true or false, not '{node}'")),
         }
     }
+}
 
-    pub fn file(&self) -> &str {
-        &self.file
-    }
+/// Kafka properties: a block of `name=value` lines, or a mapping. An error does not quote them,
+/// because they may hold passwords.
+#[derive(Default, Deserialize)]
+#[serde(try_from = "Node")]
+pub struct PropertyBlock(pub BTreeMap<String, String>);
 
-    /// Converts a key's value with `read`. A key without a value counts as absent.
-    fn get<T>(
-        &self,
-        key: &str,
-        expected: &'static str,
-        read: impl FnOnce(&Value) -> Option<T>,
-    ) -> Result<Option<T>, FileError> {
-        match self.entries.get(key) {
-            None | Some(Value::Null) => Ok(None),
-            Some(value) => read(value).map(Some).ok_or_else(|| FileError::Value {
-                file: self.file.clone(),
-                key: key.to_owned(),
-                expected,
-                got: shown(value),
-            }),
-        }
-    }
+impl TryFrom<Node> for PropertyBlock {
+    type Error = &'static str;
 
-    pub fn text(&self, key: &str) -> Result<Option<String>, FileError> {
-        self.get(key, "a string", scalar)
-    }
-
-    pub fn count(&self, key: &str) -> Result<Option<u32>, FileError> {
-        self.get(key, "a whole number", count)
-    }
-
-    /// A mapping from names to whole numbers.
-    pub fn counts(&self, key: &str) -> Result<Vec<(String, u32)>, FileError> {
-        let mapping = self.get(key, "a mapping", |value| value.as_mapping().cloned())?;
-        let entry = |(name, value): (Value, Value)| match count(&value) {
-            Some(count) => Ok((shown(&name), count)),
-            None => Err(FileError::Value {
-                file: self.file.clone(),
-                key: format!("{key}: {}", shown(&name)),
-                expected: "a whole number",
-                got: shown(&value),
-            }),
-        };
-        mapping.into_iter().flatten().map(entry).collect()
-    }
-
-    /// Whether the file sets `key`. A key without a value counts as absent.
-    pub fn has(&self, key: &str) -> bool {
-        self.entries.get(key).is_some_and(|value| !value.is_null())
-    }
-
-    /// Reads a non-negative number.
-    pub fn number(&self, key: &str) -> Result<Option<f64>, FileError> {
-        self.get(key, "a number", number)
-    }
-
-    pub fn number_within(
-        &self,
-        key: &str,
-        range: RangeInclusive<f64>,
-        expected: &'static str,
-    ) -> Result<Option<f64>, FileError> {
-        self.get(key, expected, |value| {
-            number(value).filter(|number| range.contains(number))
-        })
-    }
-
-    pub fn numbers(&self, key: &str) -> Result<Vec<f64>, FileError> {
-        let numbers = self.get(key, "a list of numbers", |value| {
-            value.as_sequence()?.iter().map(number).collect()
-        })?;
-        Ok(numbers.unwrap_or_default())
-    }
-
-    /// A list of mappings, each with its own settings.
-    pub fn sections(&self, key: &str, known: &[&'static str]) -> Result<Vec<Self>, FileError> {
-        let mappings: Option<Vec<Mapping>> = self.get(key, "a list of mappings", |value| {
-            value
-                .as_sequence()?
-                .iter()
-                .map(|entry| entry.as_mapping().cloned())
-                .collect()
-        })?;
-        let section = |(number, mapping)| {
-            Self::of_mapping(format!("{}: {key}, entry {number}", self.file), mapping)?
-                .with_keys(known)
-        };
-        (1..)
-            .zip(mappings.unwrap_or_default())
-            .map(section)
-            .collect()
-    }
-
-    pub fn without(mut self, key: &str) -> Self {
-        self.entries.remove(key);
-        self
-    }
-
-    pub fn switch(&self, key: &str) -> Result<Option<bool>, FileError> {
-        self.get(key, "true or false", |value| {
-            match scalar(value)?.to_lowercase().as_str() {
-                "true" | "yes" | "on" => Some(true),
-                "false" | "no" | "off" => Some(false),
-                _ => None,
-            }
-        })
-    }
-
-    /// Kafka properties: a block of `name=value` lines, or a mapping.
-    pub fn properties(&self, key: &str) -> Result<BTreeMap<String, String>, FileError> {
-        let expected = "lines of name=value or a mapping";
-        self.get(key, expected, |value| match value {
-            Value::String(block) => property_lines(block),
-            Value::Mapping(mapping) => mapping
-                .iter()
-                .map(|(name, value)| Some((name.as_str()?.to_owned(), scalar(value)?)))
+    fn try_from(node: Node) -> Result<Self, &'static str> {
+        let properties = match node {
+            Node::Null => Some(BTreeMap::new()),
+            Node::Scalar(block) => property_lines(&block),
+            Node::Mapping(entries) => entries
+                .into_iter()
+                .map(|(name, value)| match value.value {
+                    Node::Scalar(value) => Some((name, value)),
+                    _ => None,
+                })
                 .collect(),
-            _ => None,
-        })
-        .map(Option::unwrap_or_default)
-        // Replace the error with one that does not quote the value, because the properties may hold passwords.
-        .map_err(|_| FileError::Value {
-            file: self.file().to_owned(),
-            key: key.to_owned(),
-            expected,
-            got: "something else".to_owned(),
-        })
+            Node::List(_) => None,
+        };
+        properties
+            .map(Self)
+            .ok_or("must be lines of name=value or a mapping")
     }
-}
-
-fn count(value: &Value) -> Option<u32> {
-    let number = number(value).filter(|number| number.fract() == 0.0)?;
-    u32::try_from(number as u64).ok()
-}
-
-/// Parses a non-negative number. The OpenMessaging Benchmark reads YAML 1.1, which allows `100_000`, and it accepts quoted numbers.
-fn number(value: &Value) -> Option<f64> {
-    let number = match value {
-        Value::String(text) => text.trim().replace('_', "").parse().ok()?,
-        value => value.as_f64()?,
-    };
-    (number.is_finite() && number >= 0.0).then_some(number)
 }
 
 /// Parses a `.properties` text. Unlike Java, it refuses a line with only a name.
@@ -263,57 +156,59 @@ fn property_lines(block: &str) -> Option<BTreeMap<String, String>> {
         .collect()
 }
 
-fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        Value::Bool(switch) => Some(switch.to_string()),
-        _ => None,
-    }
-}
-
-fn shown(value: &Value) -> String {
-    scalar(value).unwrap_or_else(|| "a list or mapping".to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<SettingsFile, FileError> {
-        let known = ["messageSize", "producerConfig", "name"];
-        SettingsFile::parse("load.yaml".to_owned(), text, &known)
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+    struct Settings {
+        message_size: Option<Count>,
+        producer_config: PropertyBlock,
+        name: Option<String>,
+    }
+
+    fn settings(text: &str) -> Result<Settings, String> {
+        parse("load.yaml", text).map_err(|error| error.to_string())
+    }
+
+    fn refusal(text: &str) -> String {
+        settings(text).err().unwrap()
     }
 
     #[test]
     fn an_unknown_key_is_refused_with_the_nearest_known_one() {
-        let error = parse("mesageSize: 1024").err().unwrap();
         assert_eq!(
-            error.to_string(),
-            "load.yaml: unknown key 'mesageSize', did you mean 'messageSize'?"
+            refusal("name: a\nmesageSize: 1024"),
+            "load.yaml: unknown key 'mesageSize', did you mean 'messageSize'? (line 2, column 1)"
         );
-        let error = parse("colour: red").err().unwrap();
-        assert_eq!(error.to_string(), "load.yaml: unknown key 'colour'");
+        assert!(refusal("colour: red").starts_with("load.yaml: unknown key 'colour' ("));
     }
 
     #[test]
     fn a_key_that_is_there_twice_is_refused() {
-        assert!(matches!(
-            parse("name: a\nname: b"),
-            Err(FileError::Syntax { .. })
-        ));
+        let message = refusal("name: a\nname: b");
+        assert!(
+            message.contains("duplicate") && message.contains("line 2"),
+            "{message}"
+        );
     }
 
     #[test]
-    fn a_value_of_another_kind_is_refused_with_file_and_key() {
-        let error = parse("messageSize: 1kb")
-            .unwrap()
-            .count("messageSize")
-            .unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "load.yaml: messageSize must be a whole number, not '1kb'"
-        );
+    fn a_value_of_another_kind_is_refused_with_file_key_and_line() {
+        let message = refusal("name: a\nmessageSize: 1kb");
+        let start = "load.yaml: messageSize must be a whole number, not '1kb' (line 2,";
+        assert!(message.starts_with(start), "{message}");
+    }
+
+    #[test]
+    fn a_key_without_a_value_counts_as_absent() {
+        for value in ["", "~", "null"] {
+            let text = format!("name: {value}\nmessageSize: {value}\nproducerConfig: {value}\n");
+            let read = settings(&text).unwrap();
+            assert!(read.name.is_none() && read.message_size.is_none());
+            assert!(read.producer_config.0.is_empty());
+        }
     }
 
     #[test]
@@ -321,7 +216,7 @@ mod tests {
         let block = "producerConfig: |\n  # as Kafka has it\n  acks=all\n  linger.ms = 1\n";
         let mapping = "producerConfig:\n  acks: all\n  linger.ms: 1\n";
         let [block, mapping] =
-            [block, mapping].map(|text| parse(text).unwrap().properties("producerConfig").unwrap());
+            [block, mapping].map(|text| settings(text).unwrap().producer_config.0);
         assert_eq!(block, mapping);
         assert_eq!(block["linger.ms"], "1");
     }
@@ -329,24 +224,17 @@ mod tests {
     #[test]
     fn a_file_with_a_byte_order_mark_and_crlf_is_read() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(
-            &file,
-            "\u{feff}name: a\r\nproducerConfig: |\r\n  acks=all\r\n\r\n",
-        )
-        .unwrap();
-        let file = SettingsFile::read(file.path(), &["name", "producerConfig"]).unwrap();
-        assert_eq!(file.properties("producerConfig").unwrap()["acks"], "all");
+        let text = "\u{feff}name: a\r\nproducerConfig: |\r\n  acks=all\r\n\r\n";
+        std::fs::write(&file, text).unwrap();
+        let read = settings(&read(file.path()).unwrap()).unwrap();
+        assert_eq!(read.producer_config.0["acks"], "all");
     }
 
     #[test]
     fn a_whole_number_may_be_quoted_grouped_or_in_scientific_notation() {
-        let count = |text| {
-            parse(&format!("messageSize: {text}"))
-                .unwrap()
-                .count("messageSize")
-        };
+        let count = |text| settings(&format!("messageSize: {text}")).map(|read| read.message_size);
         for text in ["\"1000\"", "1_000", "1e3", "1000.0"] {
-            assert_eq!(count(text).unwrap(), Some(1000), "{text}");
+            assert_eq!(count(text).unwrap().unwrap().0, 1000, "{text}");
         }
         for text in ["1.5", "-1", "1,000", "1e10", ".nan"] {
             assert!(count(text).is_err(), "{text}");
@@ -368,8 +256,15 @@ mod tests {
     }
 
     #[test]
-    fn a_property_line_without_a_value_is_refused() {
-        let file = parse("producerConfig: |\n  acks\n").unwrap();
-        assert!(file.properties("producerConfig").is_err());
+    fn bad_properties_are_refused_without_quoting_them() {
+        for value in [
+            "|\n  a=secret\n  acks\n",
+            "[secret]",
+            "\"a=secret",
+            "{a: secret, b: }",
+        ] {
+            let message = refusal(&format!("producerConfig: {value}"));
+            assert!(!message.contains("secret"), "{message}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The user's input that reaches the load generator: quantities, replay positions and Ctrl-C.
+//! The user's input that reaches the load generator: quantities, replay positions, YAML and Ctrl-C.
 
 pub mod interrupt;
 pub mod quantity;
@@ -6,3 +6,4 @@ pub mod replay_from;
 pub mod spelling;
 mod units;
 pub mod withheld_login;
+pub mod yaml;

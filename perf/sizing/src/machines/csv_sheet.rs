@@ -19,6 +19,13 @@ struct Record {
 }
 
 impl Record {
+    fn place(&self, column: usize) -> Place {
+        Place {
+            line: self.line,
+            column,
+        }
+    }
+
     fn is_comment(&self) -> bool {
         self.cells[0].starts_with('#') && self.cells[0] != "#"
     }
@@ -134,7 +141,7 @@ fn check_widths(header: &Record, body: &[&Record]) -> Result<(), Problem> {
         |record: &Record| filled(record) > filled(header) || record.cells.len() > width_max;
     match body.iter().find(|record| is_too_wide(record)) {
         Some(record) => Err(Problem::at(
-            Place::At(record.line, filled(header).unwrap_or(0) + 2),
+            record.place(filled(header).unwrap_or(0) + 2),
             "this column has no header; if a value contains the separator, put it in double quotes",
         )),
         None => Ok(()),
@@ -157,7 +164,7 @@ fn cells(header: &Record, record: &Record) -> Vec<Cell> {
         .map(|(index, name)| Cell {
             header: name.clone(),
             text: record.cells.get(index).cloned().unwrap_or_default(),
-            place: Place::At(record.line, index + 1),
+            place: record.place(index + 1),
         })
         .collect()
 }

@@ -53,13 +53,9 @@ impl MachineList {
     pub fn parse(file: &str, text: &str) -> Result<Self, MachinesError> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         sheet(file, &text).and_then(Self::of).map_err(|problem| {
-            let position = problem.place.and_then(|place| match place {
-                Place::At(line, column) => Some((line, column)),
-                Place::Yaml(path) => yaml_sheet::locate(&text, &path),
-            });
-            let position = position.map_or_else(String::new, |(line, column)| {
-                format!(", line {line}, column {column}")
-            });
+            let position = problem
+                .place
+                .map_or_default(|Place { line, column }| format!(", line {line}, column {column}"));
             MachinesError(format!("{file}{position}: {}", problem.message))
         })
     }

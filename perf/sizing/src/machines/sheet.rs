@@ -1,18 +1,10 @@
 //! A machine list as rows of text cells, whatever the format of its file.
 
-/// Where a cell is in its file.
-#[derive(Clone, Debug)]
-pub enum Place {
-    /// The line and the column, both from 1.
-    At(usize, usize),
-    /// The keys and indexes that lead to a YAML value. They are converted to a line number only for an error, because that needs another parse.
-    Yaml(Vec<Step>),
-}
-
-#[derive(Clone, Debug)]
-pub enum Step {
-    Key(String),
-    Index(usize),
+/// Where a cell is in its file. Both numbers count from 1.
+#[derive(Clone, Copy, Debug)]
+pub struct Place {
+    pub line: usize,
+    pub column: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -31,7 +23,7 @@ impl Cell {
     }
 
     pub fn problem(&self, message: impl std::fmt::Display) -> Problem {
-        Problem::at(self.place.clone(), format!("{}: {message}", self.header))
+        Problem::at(self.place, format!("{}: {message}", self.header))
     }
 }
 

@@ -1,138 +1,70 @@
 //! Reads machines from YAML: a list of mappings, or a mapping by machine name. Either may be under the key `machines`, beside a `title`.
 
-use std::fmt;
+use corelog_perf_engine::input::yaml::{self, Node, Spanned};
 
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_norway::Value;
-
-use super::sheet::{Cell, Place, Problem, Sheet, Step};
+use super::sheet::{Cell, Place, Problem, Sheet};
 
 const EXPECTED: &str =
     "expected a list of machines, each with keys such as name, cores and price_per_month";
 
 pub fn parse(text: &str) -> Result<Sheet, Problem> {
-    let syntax = |error: serde_norway::Error| Problem::of_file(format!("not valid YAML: {error}"));
-    let mut document: Value = serde_norway::from_str(text).map_err(syntax)?;
-    document.apply_merge().map_err(syntax)?;
-    let entry = |name: &str| {
-        let mut entries = document.as_mapping()?.iter();
-        entries.find(|(key, _)| scalar(key).eq_ignore_ascii_case(name))
+    let document: Spanned<Node> =
+        yaml::parse(text).map_err(|error| Problem::of_file(error.to_string()))?;
+    let top_level = match &document.value {
+        Node::Mapping(entries) => entries.as_slice(),
+        _ => &[],
     };
-    let (path, machines) = match entry("machines") {
-        Some((key, machines)) => (vec![Step::Key(scalar(key))], machines),
-        None => (Vec::new(), &document),
-    };
-    let rows: Result<_, Problem> = match machines {
-        Value::Sequence(list) => list
+    let entry = |name| {
+        top_level
             .iter()
-            .enumerate()
-            .map(|(index, machine)| cells(machine, &extended(&path, Step::Index(index))))
-            .collect(),
-        Value::Mapping(by_name) => by_name
+            .find(|(key, _)| key.trim().eq_ignore_ascii_case(name))
+    };
+    let machines = entry("machines").map_or(&document, |(_, machines)| machines);
+    let rows: Result<_, Problem> = match &machines.value {
+        Node::List(list) => list.iter().map(cells).collect(),
+        Node::Mapping(by_name) => by_name
             .iter()
             .map(|(name, machine)| {
-                let path = extended(&path, Step::Key(scalar(name)));
-                let mut cells = cells(machine, &path)?;
+                let mut cells = cells(machine)?;
                 cells.push(Cell {
                     header: "name".to_owned(),
-                    text: scalar(name),
-                    place: Place::Yaml(path),
+                    text: name.trim().to_owned(),
+                    place: place(machine),
                 });
                 Ok(cells)
             })
             .collect(),
-        _ => Err(Problem::at(Place::Yaml(path), EXPECTED)),
+        _ => Err(Problem::at(place(machines), EXPECTED)),
     };
-    let top_level = document
-        .as_mapping()
-        .filter(|_| entry("machines").is_some());
     let used = [entry("machines"), entry("title")].map(|entry| entry.map(|(key, _)| key));
-    let keys = top_level.into_iter().flat_map(|entries| entries.keys());
+    let keys = top_level.iter().map(|(key, _)| key);
     Ok(Sheet {
         other_keys: keys
-            .filter(|key| !used.contains(&Some(key)))
-            .map(scalar)
+            .filter(|key| entry("machines").is_some() && !used.contains(&Some(key)))
+            .cloned()
             .collect(),
-        title: entry("title").map(|(_, title)| scalar(title)),
+        title: entry("title").map(|(_, title)| title.value.to_string()),
         rows: rows?,
         prefers_decimal_point: true,
     })
 }
 
-fn extended(path: &[Step], step: Step) -> Vec<Step> {
-    [path, &[step]].concat()
-}
-
-fn cells(machine: &Value, path: &[Step]) -> Result<Vec<Cell>, Problem> {
-    let entries = machine.as_mapping().filter(|entries| !entries.is_empty());
-    let entries = entries.ok_or_else(|| Problem::at(Place::Yaml(path.to_vec()), EXPECTED))?;
-    let cell = |(key, value): (&Value, &Value)| Cell {
-        header: scalar(key),
-        text: scalar(value),
-        place: Place::Yaml(extended(path, Step::Key(scalar(key)))),
+fn cells(machine: &Spanned<Node>) -> Result<Vec<Cell>, Problem> {
+    let cell = |(key, value): &(String, Spanned<Node>)| Cell {
+        header: key.trim().to_owned(),
+        text: value.value.to_string(),
+        place: place(value),
     };
-    Ok(entries.iter().map(cell).collect())
-}
-
-fn scalar(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::Bool(switch) => switch.to_string(),
-        Value::Number(number) => number.to_string(),
-        Value::String(text) => text.trim().to_owned(),
-        Value::Sequence(_) => "[...]".to_owned(),
-        Value::Mapping(_) => "{...}".to_owned(),
-        Value::Tagged(tagged) => scalar(&tagged.value),
+    match &machine.value {
+        Node::Mapping(entries) if !entries.is_empty() => Ok(entries.iter().map(cell).collect()),
+        _ => Err(Problem::at(place(machine), EXPECTED)),
     }
 }
 
-/// Finds the line and column of the value at `path`. The YAML parser reports positions only in errors, so this provokes one at that value.
-pub fn locate(text: &str, path: &[Step]) -> Option<(usize, usize)> {
-    let document = serde_norway::Deserializer::from_str(text);
-    let location = FailAt(path).deserialize(document).err()?.location()?;
-    Some((location.line(), location.column()))
-}
-
-struct FailAt<'a>(&'a [Step]);
-
-impl<'de> DeserializeSeed<'de> for FailAt<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-/// Descends along the path and returns an error at the value that it names, so that the parser reports that value's position. Scalars need no
-/// methods here, because the default methods of `Visitor` already fail on them.
-impl<'de> Visitor<'de> for FailAt<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list or a mapping")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        if let [Step::Index(index), rest @ ..] = self.0 {
-            for _ in 0..*index {
-                list.next_element::<IgnoredAny>()?;
-            }
-            list.next_element_seed(FailAt(rest))?;
-        }
-        Err(A::Error::custom("here"))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        if let [Step::Key(wanted), rest @ ..] = self.0 {
-            while let Some(key) = entries.next_key::<Value>()? {
-                if scalar(&key) == *wanted {
-                    entries.next_value_seed(FailAt(rest))?;
-                } else {
-                    entries.next_value::<IgnoredAny>()?;
-                }
-            }
-        }
-        Err(A::Error::custom("here"))
+fn place(node: &Spanned<Node>) -> Place {
+    Place {
+        line: node.defined.line() as usize,
+        column: node.defined.column() as usize,
     }
 }
 
@@ -146,5 +78,12 @@ mod tests {
         let text = "Title: a\nCurrency: EUR\nMachines: [{name: a}]\nmachines: []";
         assert_eq!(other_keys(text), ["Currency", "machines"]);
         assert!(other_keys("small: {cores: 1}").is_empty());
+    }
+
+    #[test]
+    fn any_number_of_machines_may_share_one_anchor() {
+        let machines = "- {<<: *base, name: a}\n".repeat(500);
+        let text = format!("base: &base {{cores: 1}}\nmachines:\n{machines}");
+        assert_eq!(parse(&text).unwrap().rows[499].len(), 2);
     }
 }

@@ -18,7 +18,7 @@ pub enum SeriesError {
     #[error("{path}: not a valid set of cases: {source}", path = path.display())]
     Set {
         path: PathBuf,
-        source: serde_norway::Error,
+        source: crate::input::yaml::YamlError,
     },
     #[error("{path}: the file has no cases", path = path.display())]
     NoCases { path: PathBuf },

@@ -40,7 +40,7 @@ pub fn read_set(
         path: path.to_owned(),
         source,
     })?;
-    let set: SetFile = serde_norway::from_str(&text).map_err(|source| SeriesError::Set {
+    let set: SetFile = crate::input::yaml::parse(&text).map_err(|source| SeriesError::Set {
         path: path.to_owned(),
         source,
     })?;

@@ -10,38 +10,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use corelog_client::security::is_security_property;
+use serde::Deserialize;
 
 pub use self::clients::{COMMIT_LINGER, Clients, ConsumerConfig, GroupConfig};
 use self::properties::Properties;
-use crate::input::settings_file::{FileError, SettingsFile};
+use crate::input::settings_file::{self, Count, FileError, PropertyBlock, Switch};
 
-const KEYS: &[&str] = &[
-    "name",
-    "driverClass",
-    "replicationFactor",
-    "reset",
-    "topicConfig",
-    "commonConfig",
-    "producerConfig",
-    "consumerConfig",
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct DriverFile {
+    name: Option<String>,
+    driver_class: Option<String>,
+    replication_factor: Option<Count>,
+    reset: Option<Switch>,
+    topic_config: PropertyBlock,
+    common_config: PropertyBlock,
+    producer_config: PropertyBlock,
+    consumer_config: PropertyBlock,
     // Added by forks of the benchmark.
-    "batchSize",
-    "maxConcurrentTransactions",
-    COMMIT_LINGER,
-    "requestsPerTransaction",
-    "skipCreateTopic",
-    "sync",
-    "useTransactions",
-];
-
-/// Boolean keys from forks of the OpenMessaging Benchmark that must not be true, each with its error message.
-const SWITCHES_OFF: [(&str, &str); 2] = [
-    ("sync", "corelog-perf does not support synchronous sends"),
-    (
-        "skipCreateTopic",
-        "remove it and name the existing topic with --topic",
-    ),
-];
+    batch_size: Option<Count>,
+    max_concurrent_transactions: Option<Count>,
+    offset_commit_linger_ms: Option<String>,
+    requests_per_transaction: Option<Count>,
+    skip_create_topic: Option<Switch>,
+    sync: Option<Switch>,
+    use_transactions: Option<Switch>,
+}
 
 /// The default of `retries`.
 pub const RETRIES_UNLIMITED: u64 = i32::MAX as u64;
@@ -77,32 +71,42 @@ impl std::fmt::Debug for SecurityProperties {
 
 impl Driver {
     pub fn read(path: &Path) -> Result<Self, FileError> {
-        Self::of(SettingsFile::read_any_keys(path)?)
+        Self::parse(&path.display().to_string(), &settings_file::read(path)?)
     }
 
-    fn of(file: SettingsFile) -> Result<Self, FileError> {
+    fn parse(file: &str, text: &str) -> Result<Self, FileError> {
         // Check the class first: a driver for another system would otherwise fail with a less helpful unknown-key error.
-        check_class(&file)?;
-        let file = file.with_keys(KEYS)?;
-        for (key, reason) in SWITCHES_OFF {
-            if file.switch(key)? == Some(true) {
-                return Err(not_supported(&file, key, format!("is true; {reason}")));
+        check_class(file, text)?;
+        let keys: DriverFile = settings_file::parse(file, text)?;
+        for (key, switch, reason) in [
+            (
+                "sync",
+                keys.sync,
+                "corelog-perf does not support synchronous sends",
+            ),
+            (
+                "skipCreateTopic",
+                keys.skip_create_topic,
+                "remove it and name the existing topic with --topic",
+            ),
+        ] {
+            if switch == Some(Switch::On) {
+                return Err(not_supported(file, key, format!("is true; {reason}")));
             }
         }
         // `reset` (delete old test topics) has no effect: a run deletes the topics that it creates.
-        let mut without_effect =
-            BTreeSet::from_iter(file.switch("reset")?.map(|_| "reset".to_owned()));
-        let replication_factor = file.count("replicationFactor")?;
-        let (common_security, mut common) = split_security(&file, "commonConfig")?;
-        let (producer_security, of_producer) = split_security(&file, "producerConfig")?;
-        let (consumer_security, mut of_consumer) = split_security(&file, "consumerConfig")?;
-        if let Some(linger_ms) = file.text(COMMIT_LINGER)?
+        let mut without_effect = BTreeSet::from_iter(keys.reset.map(|_| "reset".to_owned()));
+        let transaction_records = transaction_records(&keys);
+        let (common_security, mut common) = split_security(keys.common_config);
+        let (producer_security, of_producer) = split_security(keys.producer_config);
+        let (consumer_security, mut of_consumer) = split_security(keys.consumer_config);
+        if let Some(linger_ms) = keys.offset_commit_linger_ms
             && of_consumer
                 .insert(COMMIT_LINGER.to_owned(), linger_ms)
                 .is_some()
         {
             let reason = "is also in consumerConfig; remove one of the two".to_owned();
-            return Err(not_supported(&file, COMMIT_LINGER, reason));
+            return Err(not_supported(file, COMMIT_LINGER, reason));
         }
         let [security, other] = [producer_security, consumer_security].map(|own| {
             let entries = common_security.clone().into_iter().chain(own);
@@ -113,10 +117,10 @@ impl Driver {
         if security != other {
             let reason =
                 "has other security properties than producerConfig; put them in commonConfig";
-            return Err(not_supported(&file, "consumerConfig", reason.to_owned()));
+            return Err(not_supported(file, "consumerConfig", reason.to_owned()));
         }
         let mut producer = Properties::new(
-            file.file(),
+            file,
             "producerConfig",
             catalogue::PRODUCER,
             &common,
@@ -127,13 +131,12 @@ impl Driver {
             .map(|servers| substituted(&servers));
         common.remove("bootstrap.servers");
         let mut consumer = Properties::new(
-            file.file(),
+            file,
             "consumerConfig",
             catalogue::CONSUMER,
             &common,
             of_consumer,
         );
-        let transaction_records = transaction_records(&file)?;
         if transaction_records.is_some() {
             // Ignore the file's `transactional.id`: each producer needs a unique id, so the load generates them.
             let id = producer.text("transactional.id")?;
@@ -144,28 +147,29 @@ impl Driver {
             security: SecurityProperties(security),
             not_applied: BTreeSet::new(),
             without_effect,
-            name: file.text("name")?,
+            name: keys.name,
             bootstrap,
-            replication_factor: replication_factor
-                .map(|factor| u16::try_from(factor).unwrap_or(u16::MAX)),
-            topic_config: file.properties("topicConfig")?,
+            replication_factor: keys
+                .replication_factor
+                .map(|Count(factor)| u16::try_from(factor).unwrap_or(u16::MAX)),
+            topic_config: keys.topic_config.0,
             clients: Clients::take(&mut producer, &mut consumer)?,
         };
         for (own, other) in [(&producer, &consumer), (&consumer, &producer)] {
             own.finish(other, &mut driver.not_applied, &mut driver.without_effect)?;
         }
-        let is_many = |key| Ok::<_, FileError>(file.count(key)?.is_some_and(|count| count > 1));
-        let uses_switch = file.switch("useTransactions")? == Some(true);
+        let is_many = |count| matches!(count, Some(Count(2..)));
+        let uses_switch = keys.use_transactions == Some(Switch::On);
         let has_transactions = transaction_records.is_some();
         for (name, is_ignored) in [
-            ("batchSize", !uses_switch && is_many("batchSize")?),
+            ("batchSize", !uses_switch && is_many(keys.batch_size)),
             (
                 "maxConcurrentTransactions (each producer has one open transaction; raise --producers)",
-                has_transactions && is_many("maxConcurrentTransactions")?,
+                has_transactions && is_many(keys.max_concurrent_transactions),
             ),
             (
                 "requestsPerTransaction",
-                !has_transactions && is_many("requestsPerTransaction")?,
+                !has_transactions && is_many(keys.requests_per_transaction),
             ),
         ] {
             driver
@@ -178,15 +182,20 @@ impl Driver {
 
 type Block = BTreeMap<String, String>;
 
-/// Splits the properties under `key`, such as `producerConfig`, into the TLS and SASL properties and the rest.
-fn split_security(file: &SettingsFile, key: &str) -> Result<(Block, Block), FileError> {
-    let entries = file.properties(key)?.into_iter();
-    Ok(entries.partition(|(name, _)| is_security_property(name)))
+/// Splits properties into those for TLS and SASL, and the rest.
+fn split_security(properties: PropertyBlock) -> (Block, Block) {
+    let entries = properties.0.into_iter();
+    entries.partition(|(name, _)| is_security_property(name))
 }
 
 /// Rejects a `driverClass` for another messaging system. The drivers for Kafka and Redpanda are accepted, because both use Kafka's Java client.
-fn check_class(file: &SettingsFile) -> Result<(), FileError> {
-    let Some(class) = file.text("driverClass")? else {
+fn check_class(file: &str, text: &str) -> Result<(), FileError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct AnyDriver {
+        driver_class: Option<String>,
+    }
+    let Some(class) = settings_file::parse::<AnyDriver>(file, text)?.driver_class else {
         return Ok(());
     };
     let lowercase = class.to_lowercase();
@@ -199,23 +208,21 @@ fn check_class(file: &SettingsFile) -> Result<(), FileError> {
 
 /// The number of records per transaction, or `None` without transactions. Redpanda's fork of the benchmark enables transactions with a
 /// driver class, and other forks with `useTransactions`. Their keys speak of requests or batches, but both count `send` calls, that is, records.
-fn transaction_records(file: &SettingsFile) -> Result<Option<u32>, FileError> {
-    let key = if file
-        .text("driverClass")?
-        .is_some_and(|class| class.contains(".tx."))
-    {
-        "requestsPerTransaction"
-    } else if file.switch("useTransactions")? == Some(true) {
-        "batchSize"
+fn transaction_records(keys: &DriverFile) -> Option<u32> {
+    let class = keys.driver_class.as_deref().unwrap_or_default();
+    let records = if class.contains(".tx.") {
+        keys.requests_per_transaction
+    } else if keys.use_transactions == Some(Switch::On) {
+        keys.batch_size
     } else {
-        return Ok(None);
+        return None;
     };
-    Ok(Some(file.count(key)?.unwrap_or(1).max(1)))
+    Some(records.map_or(1, |Count(records)| records.max(1)))
 }
 
-fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
+fn not_supported(file: &str, key: &str, reason: String) -> FileError {
     FileError::NotSupported {
-        file: file.file().to_owned(),
+        file: file.to_owned(),
         key: key.to_owned(),
         reason,
     }
@@ -246,7 +253,7 @@ mod tests {
     use crate::load::producer::frame::Acks;
 
     fn driver(text: &str) -> Result<Driver, FileError> {
-        Driver::of(SettingsFile::parse_any_keys("kafka.yaml".to_owned(), text)?)
+        Driver::parse("kafka.yaml", text)
     }
 
     const KAFKA: &str = "

@@ -2,22 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::input::settings_file::{FileError, SettingsFile};
-
-pub const KEY: &str = "classes";
-/// The keys of a file that has classes.
-pub const OUTER_KEYS: &[&str] = &["name", "warmupDurationMinutes", "testDurationMinutes", KEY];
-/// The keys that a class has in addition to those for the shape of a topic.
-pub const KEYS: &[&str] = &[
-    "replicationFactor",
-    "producerConfig",
-    "topicConfig",
-    "recordsPerBatch",
-    "batchesPerBurst",
-    "recordsPerTransaction",
-    "partitionWeights",
-];
-const NUMBER_MAX: f64 = 1e12;
+use super::keys::{Keys, NUMBER_MAX};
+use crate::input::settings_file::{Count, FileError, Number, PropertyBlock};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Class {
@@ -35,43 +21,52 @@ pub struct Class {
 }
 
 impl Class {
-    pub fn read(file: &SettingsFile) -> Result<Self, FileError> {
+    pub(super) fn of(file: &str, keys: &Keys) -> Result<Self, FileError> {
         let missing = |key| FileError::Missing {
-            file: file.file().to_owned(),
+            file: file.to_owned(),
             key,
         };
-        let mean = |key| file.number_within(key, 1.0..=NUMBER_MAX, "from 1 to 10^12");
-        let records_per_batch = mean("recordsPerBatch")?;
-        if records_per_batch.is_none()
-            && (file.has("batchesPerBurst") || file.has("partitionWeights"))
-        {
+        let has_weights = keys.partition_weights.is_some();
+        if keys.records_per_batch.is_none() && (keys.batches_per_burst.is_some() || has_weights) {
             return Err(missing("recordsPerBatch"));
         }
-        let partition_weights = file.numbers("partitionWeights")?;
-        let fits = file.count("partitionsPerTopic")? == Some(partition_weights.len() as u32);
-        if file.has("partitionWeights")
-            && !(fits && partition_weights.iter().sum::<f64>().is_normal())
-        {
+        let weights = keys.partition_weights.iter().flatten();
+        let partition_weights: Vec<f64> = weights.map(|weight| weight.0).collect();
+        let fits = keys
+            .partitions_per_topic
+            .is_some_and(|Count(count)| count as usize == partition_weights.len());
+        if has_weights && !(fits && partition_weights.iter().sum::<f64>().is_normal()) {
             return Err(FileError::NotSupported {
-                file: file.file().to_owned(),
+                file: file.to_owned(),
                 key: "partitionWeights".to_owned(),
                 reason: "needs one weight for each partition, with a sum above 0".to_owned(),
             });
         }
-        let records_per_s = match file.count("producersPerTopic")? {
-            Some(0) => Some(0.0),
-            _ => file.number_within("producerRate", 0.0..=NUMBER_MAX, "from 0 to 10^12")?,
+        let records_per_s = match (keys.producers_per_topic, keys.producer_rate) {
+            (Some(Count(0)), _) => 0.0,
+            (_, None) => return Err(missing("producerRate")),
+            (_, Some(Number(rate))) if rate <= NUMBER_MAX as f64 => rate,
+            (_, Some(Number(rate))) => {
+                return Err(FileError::Value {
+                    file: file.to_owned(),
+                    key: "producerRate".to_owned(),
+                    expected: "from 0 to 10^12",
+                    got: rate.to_string(),
+                });
+            }
         };
+        let properties =
+            |block: &Option<PropertyBlock>| block.as_ref().map_or_default(|block| block.0.clone());
         Ok(Self {
-            records_per_s: records_per_s.ok_or_else(|| missing("producerRate"))?,
-            replication_factor: file
-                .count("replicationFactor")?
-                .map(|count| count.try_into().unwrap_or(u16::MAX)),
-            producer_config: file.properties("producerConfig")?,
-            topic_config: file.properties("topicConfig")?,
-            records_per_batch,
-            batches_per_burst: mean("batchesPerBurst")?.unwrap_or(1.0),
-            records_per_transaction: mean("recordsPerTransaction")?,
+            records_per_s,
+            replication_factor: keys
+                .replication_factor
+                .map(|Count(count)| count.try_into().unwrap_or(u16::MAX)),
+            producer_config: properties(&keys.producer_config),
+            topic_config: properties(&keys.topic_config),
+            records_per_batch: keys.records_per_batch.map(|mean| mean.0),
+            batches_per_burst: keys.batches_per_burst.map_or(1.0, |mean| mean.0),
+            records_per_transaction: keys.records_per_transaction.map(|mean| mean.0),
             partition_weights,
         })
     }

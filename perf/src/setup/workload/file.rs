@@ -3,63 +3,41 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::class::{self, Class};
+use super::class::Class;
+use super::keys::{Keys, OuterKeys};
 use super::{Backlog, Workload, size_distribution};
 use crate::input::quantity::Rate;
-use crate::input::settings_file::{FileError, SettingsFile};
+use crate::input::settings_file::{self, Count, FileError, Number};
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::Payload;
-
-/// The keys that a class can have too.
-const SHAPE_KEYS: &[&str] = &[
-    "name",
-    "topics",
-    "partitionsPerTopic",
-    "messageSize",
-    size_distribution::KEY,
-    "payloadFile",
-    "useRandomizedPayloads",
-    "randomBytesRatio",
-    "randomizedPayloadPoolSize",
-    "keyDistributor",
-    "producersPerTopic",
-    "subscriptionsPerTopic",
-    "consumerPerSubscription",
-    "producerRate",
-    "compressionRatio",
-];
-const RUN_KEYS: &[&str] = &[
-    class::KEY,
-    "consumerBacklogSizeGB",
-    "backlogDrainRatio",
-    "warmupDurationMinutes",
-    "testDurationMinutes",
-    // Added by forks of the benchmark.
-    "backlogProducerRate",
-    "sampleRateMillis",
-    "warmupProducerRate",
-    "warmupProducerRateSeparationMinutes",
-];
 
 /// The OpenMessaging Benchmark's default warm-up.
 const WARMUP_DEFAULT: Duration = Duration::from_secs(60);
 
 impl Workload {
     pub fn read(path: &Path) -> Result<Self, FileError> {
-        let file = SettingsFile::read(path, &[SHAPE_KEYS, RUN_KEYS].concat())?;
-        if file.has(class::KEY) {
-            return Self::of_classes(&file.with_keys(class::OUTER_KEYS)?, path);
-        }
-        Self::of(&file, path)
+        Self::parse(path, &settings_file::read(path)?)
     }
 
-    fn of_classes(file: &SettingsFile, path: &Path) -> Result<Self, FileError> {
+    fn parse(path: &Path, text: &str) -> Result<Self, FileError> {
+        let file = &path.display().to_string();
+        let keys: Keys = settings_file::parse(file, text)?;
+        if keys.classes.is_some() {
+            return Self::of_classes(file, settings_file::parse(file, text)?, path);
+        }
+        keys.check_for_file(file)?;
+        Self::of(file, &keys, path)
+    }
+
+    fn of_classes(file: &str, outer: OuterKeys, path: &Path) -> Result<Self, FileError> {
         let (mut classes, mut bytes_per_s) = (Vec::new(), 0.0);
-        for section in file.sections(class::KEY, &[SHAPE_KEYS, class::KEYS].concat())? {
-            let class = Class::read(&section)?;
-            let section = section.without("producerRate");
-            let mut shape = Self::of(&section, path)?;
-            if !names_payload(&section) {
+        for (number, mut keys) in (1..).zip(outer.classes) {
+            let entry = &format!("{file}: classes, entry {number}");
+            keys.check_for_class(entry)?;
+            let class = Class::of(entry, &keys)?;
+            keys.producer_rate = None;
+            let mut shape = Self::of(entry, &keys, path)?;
+            if !keys.names_payload() {
                 (shape.payload, shape.is_payload_default) = (Payload::default(), true);
             }
             bytes_per_s += class.records_per_s
@@ -75,16 +53,16 @@ impl Workload {
             .cloned()
         else {
             return Err(FileError::NotSupported {
-                file: file.file().to_owned(),
-                key: class::KEY.to_owned(),
+                file: file.to_owned(),
+                key: "classes".to_owned(),
                 reason: "has no traffic: one class needs a producerRate above 0".to_owned(),
             });
         };
         Ok(Self {
-            name: file.text("name")?.unwrap_or_else(|| first.name.clone()),
+            name: outer.name.unwrap_or_else(|| first.name.clone()),
             producer_rate: Some(Rate::Bytes((bytes_per_s.round() as u64).max(1))),
-            warmup: minutes(file, "warmupDurationMinutes")?.or(first.warmup),
-            test_duration: minutes(file, "testDurationMinutes")?,
+            warmup: outer.warmup_duration_minutes.map(minutes).or(first.warmup),
+            test_duration: outer.test_duration_minutes.map(minutes),
             not_applied: classes
                 .iter()
                 .flat_map(|(shape, _)| shape.not_applied.clone())
@@ -94,151 +72,133 @@ impl Workload {
         })
     }
 
-    fn of(file: &SettingsFile, path: &Path) -> Result<Self, FileError> {
-        let needed = |key: &'static str| {
-            file.count(key)?.ok_or_else(|| FileError::Missing {
-                file: file.file().to_owned(),
-                key,
-            })
+    fn of(file: &str, keys: &Keys, path: &Path) -> Result<Self, FileError> {
+        let needed = |key, count: Option<Count>| {
+            let file = file.to_owned();
+            count
+                .map(|count| count.0)
+                .ok_or(FileError::Missing { file, key })
         };
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         let mut not_applied = Vec::new();
-        let size_mix = size_distribution::read(file, &mut not_applied)?;
+        let size_mix = size_distribution::read(file, keys, &mut not_applied)?;
         let is_mixed = size_mix.is_some();
-        let (payload, backlog) = (payload(file, path, is_mixed)?, backlog(file)?);
+        let (payload, backlog) = (payload(keys, path, is_mixed), backlog(keys));
         let has_file = matches!(payload, Payload::File(_));
-        let is_not_random = has_file || (is_mixed && !is_randomized(file)?);
-        let one_rate = "each step has one rate";
-        for (key, is_unused, reason) in [
+        let is_not_random = has_file || (is_mixed && !keys.is_randomized());
+        for (is_unused, note) in [
             (
-                "messageSize",
-                is_mixed,
-                "messageSizeDistribution sets the sizes",
-            ),
-            ("payloadFile", !has_file, "the payloads are generated"),
-            (
-                "randomBytesRatio",
-                is_not_random,
-                "needs useRandomizedPayloads",
+                is_mixed && keys.message_size.is_some(),
+                "messageSize (messageSizeDistribution sets the sizes)",
             ),
             (
-                "randomizedPayloadPoolSize",
-                is_not_random,
-                "needs useRandomizedPayloads",
+                !has_file && keys.payload_file.is_some(),
+                "payloadFile (the payloads are generated)",
             ),
             (
-                "backlogDrainRatio",
-                backlog.is_none(),
-                "the file has no backlog",
+                is_not_random && keys.random_bytes_ratio.is_some(),
+                "randomBytesRatio (needs useRandomizedPayloads)",
             ),
-            ("backlogProducerRate", true, one_rate),
-            ("warmupProducerRate", true, one_rate),
-            ("warmupProducerRateSeparationMinutes", true, one_rate),
+            (
+                is_not_random && keys.randomized_payload_pool_size.is_some(),
+                "randomizedPayloadPoolSize (needs useRandomizedPayloads)",
+            ),
+            (
+                backlog.is_none() && keys.backlog_drain_ratio.is_some(),
+                "backlogDrainRatio (the file has no backlog)",
+            ),
+            (
+                keys.backlog_producer_rate.is_some(),
+                "backlogProducerRate (each step has one rate)",
+            ),
+            (
+                keys.warmup_producer_rate.is_some(),
+                "warmupProducerRate (each step has one rate)",
+            ),
+            (
+                keys.warmup_producer_rate_separation_minutes.is_some(),
+                "warmupProducerRateSeparationMinutes (each step has one rate)",
+            ),
         ] {
-            if is_unused && file.has(key) {
-                not_applied.push(format!("{key} ({reason})"));
-            }
+            not_applied.extend(is_unused.then(|| note.to_owned()));
         }
         // Ignore `sampleRateMillis`, because the report's timeline always has one entry per second.
-        let sample_rate = file
-            .has("sampleRateMillis")
-            .then(|| "sampleRateMillis".to_owned());
+        let sample_rate = keys
+            .sample_rate_millis
+            .map(|_| "sampleRateMillis".to_owned());
         Ok(Self {
             not_applied,
             without_effect: Vec::from_iter(sample_rate),
-            name: file.text("name")?.unwrap_or_else(|| stem.into_owned()),
-            topics: needed("topics")?,
-            partitions_per_topic: needed("partitionsPerTopic")?,
+            name: keys.name.clone().unwrap_or_else(|| stem.into_owned()),
+            topics: needed("topics", keys.topics)?,
+            partitions_per_topic: needed("partitionsPerTopic", keys.partitions_per_topic)?,
             message_size: match &size_mix {
                 Some(mix) => mix.mean_bytes().round() as u64,
-                None => u64::from(needed("messageSize")?),
+                None => u64::from(needed("messageSize", keys.message_size)?),
             },
-            is_payload_default: !is_mixed && !names_payload(file),
+            is_payload_default: !is_mixed && !keys.names_payload(),
             classes: Vec::new(),
             size_mix,
             payload,
-            key_distributor: key_distributor(file)?,
-            producers_per_topic: needed("producersPerTopic")?,
-            subscriptions_per_topic: needed("subscriptionsPerTopic")?,
-            consumer_per_subscription: file.count("consumerPerSubscription")?.unwrap_or(1),
+            key_distributor: key_distributor(file, keys)?,
+            producers_per_topic: needed("producersPerTopic", keys.producers_per_topic)?,
+            subscriptions_per_topic: needed("subscriptionsPerTopic", keys.subscriptions_per_topic)?,
+            consumer_per_subscription: keys.consumer_per_subscription.map_or(1, |count| count.0),
             in_groups: true,
-            producer_rate: match file.count("producerRate")?.unwrap_or(0) {
-                0 => None,
-                rate => Some(Rate::Records(u64::from(rate))),
-            },
-            warmup: Some(minutes(file, "warmupDurationMinutes")?.unwrap_or(WARMUP_DEFAULT)),
-            test_duration: minutes(file, "testDurationMinutes")?,
+            producer_rate: producer_rate(file, keys)?,
+            warmup: Some(keys.warmup_duration_minutes.map_or(WARMUP_DEFAULT, minutes)),
+            test_duration: keys.test_duration_minutes.map(minutes),
             backlog,
             batch_bytes: None,
         })
     }
 }
 
-/// Reads the consumer backlog to build. In `consumerBacklogSizeGB`, a GB is 2^30 bytes, and the size is summed over all subscriptions.
-fn backlog(file: &SettingsFile) -> Result<Option<Backlog>, FileError> {
-    let size_gb = file.number("consumerBacklogSizeGB")?.unwrap_or(0.0);
-    let drain_ratio = file
-        .number("backlogDrainRatio")?
-        .unwrap_or(Backlog::DRAIN_RATIO_DEFAULT);
-    if drain_ratio > 1.0 {
-        return Err(FileError::Value {
-            file: file.file().to_owned(),
-            key: "backlogDrainRatio".to_owned(),
-            expected: "from 0 to 1",
-            got: drain_ratio.to_string(),
-        });
+fn producer_rate(file: &str, keys: &Keys) -> Result<Option<Rate>, FileError> {
+    let rate = keys.producer_rate.unwrap_or(Number(0.0));
+    let records = rate.whole().ok_or_else(|| FileError::Value {
+        file: file.to_owned(),
+        key: "producerRate".to_owned(),
+        expected: "a whole number",
+        got: rate.0.to_string(),
+    })?;
+    Ok((records > 0).then_some(Rate::Records(u64::from(records))))
+}
+
+/// The consumer backlog to build. In `consumerBacklogSizeGB`, a GB is 2^30 bytes, and the size is summed over all subscriptions.
+fn backlog(keys: &Keys) -> Option<Backlog> {
+    let bytes = (keys.consumer_backlog_size_gb?.0 * f64::from(1 << 30)).round() as u64;
+    let drain_ratio = keys
+        .backlog_drain_ratio
+        .map_or(Backlog::DRAIN_RATIO_DEFAULT, |ratio| ratio.0);
+    (bytes > 0).then_some(Backlog { bytes, drain_ratio })
+}
+
+fn minutes(Number(minutes): Number) -> Duration {
+    Duration::from_secs_f64(minutes.min(1e6) * 60.0)
+}
+
+fn payload(keys: &Keys, path: &Path, is_mixed: bool) -> Payload {
+    if let Some(Number(compression_ratio)) = keys.compression_ratio {
+        return Payload::Text { compression_ratio };
     }
-    let bytes = (size_gb * f64::from(1 << 30)).round() as u64;
-    Ok((bytes > 0).then_some(Backlog { bytes, drain_ratio }))
-}
-
-fn minutes(file: &SettingsFile, key: &str) -> Result<Option<Duration>, FileError> {
-    let minutes = file.number(key)?;
-    Ok(minutes.map(|minutes| Duration::from_secs_f64(minutes.min(1e6) * 60.0)))
-}
-
-fn names_payload(file: &SettingsFile) -> bool {
-    let keys = [
-        "payloadFile",
-        "useRandomizedPayloads",
-        "randomBytesRatio",
-        "randomizedPayloadPoolSize",
-        "compressionRatio",
-    ];
-    keys.iter().any(|key| file.has(key))
-}
-
-fn is_randomized(file: &SettingsFile) -> Result<bool, FileError> {
-    Ok(file.switch("useRandomizedPayloads")?.unwrap_or(false))
-}
-
-fn payload(file: &SettingsFile, path: &Path, is_mixed: bool) -> Result<Payload, FileError> {
-    if let Some(compression_ratio) = file.number("compressionRatio")? {
-        return Ok(Payload::Text { compression_ratio });
-    }
-    let pool_size = file.count("randomizedPayloadPoolSize")?;
-    let random_bytes_ratio = file.number("randomBytesRatio")?;
-    if let Some(ratio) = random_bytes_ratio.filter(|ratio| *ratio > 1.0) {
-        return Err(FileError::Value {
-            file: file.file().to_owned(),
-            key: "randomBytesRatio".to_owned(),
-            expected: "from 0 to 1",
-            got: ratio.to_string(),
-        });
-    }
-    let randomized = is_randomized(file)?;
-    Ok(match file.text("payloadFile")? {
+    let randomized = keys.is_randomized();
+    match &keys.payload_file {
         // As in the OpenMessaging Benchmark, payloads are all zeros by default if the file has a `messageSizeDistribution`.
         _ if is_mixed && !randomized => Payload::Random {
             random_bytes_ratio: 0.0,
             pool_size: Payload::POOL_SIZE_DEFAULT,
         },
-        Some(payload_file) if !randomized => Payload::File(beside(Path::new(&payload_file), path)),
+        Some(payload_file) if !randomized => Payload::File(beside(Path::new(payload_file), path)),
         _ => Payload::Random {
-            random_bytes_ratio: random_bytes_ratio.unwrap_or(Payload::RANDOM_BYTES_RATIO_DEFAULT),
-            pool_size: pool_size.unwrap_or(Payload::POOL_SIZE_DEFAULT),
+            random_bytes_ratio: keys
+                .random_bytes_ratio
+                .map_or(Payload::RANDOM_BYTES_RATIO_DEFAULT, |ratio| ratio.0),
+            pool_size: keys
+                .randomized_payload_pool_size
+                .map_or(Payload::POOL_SIZE_DEFAULT, |count| count.0),
         },
-    })
+    }
 }
 
 /// Looks for a payload file in the working directory, the workload file's directory, and that directory's parent. The OpenMessaging Benchmark's
@@ -255,15 +215,15 @@ fn beside(payload_file: &Path, workload: &Path) -> PathBuf {
         .unwrap_or_else(|| payload_file.to_owned())
 }
 
-fn key_distributor(file: &SettingsFile) -> Result<KeyDistributor, FileError> {
-    let Some(name) = file.text("keyDistributor")? else {
+fn key_distributor(file: &str, keys: &Keys) -> Result<KeyDistributor, FileError> {
+    let Some(name) = &keys.key_distributor else {
         return Ok(KeyDistributor::NoKey);
     };
-    KeyDistributor::named(&name).ok_or_else(|| FileError::Value {
-        file: file.file().to_owned(),
+    KeyDistributor::named(name).ok_or_else(|| FileError::Value {
+        file: file.to_owned(),
         key: "keyDistributor".to_owned(),
         expected: KeyDistributor::NAMES,
-        got: name,
+        got: name.clone(),
     })
 }
 
@@ -272,12 +232,7 @@ mod tests {
     use super::*;
 
     fn workload(text: &str) -> Result<Workload, FileError> {
-        let file = SettingsFile::parse(
-            "load.yaml".to_owned(),
-            text,
-            &[SHAPE_KEYS, RUN_KEYS].concat(),
-        )?;
-        Workload::of(&file, Path::new("load.yaml"))
+        Workload::parse(Path::new("load.yaml"), text)
     }
 
     const SHAPE: &str = "topics: 1\npartitionsPerTopic: 100\nmessageSize: 1024\nsubscriptionsPerTopic: 1\n\
@@ -334,6 +289,20 @@ mod tests {
         assert_eq!(backlog("consumerBacklogSizeGB: 2\n"), expected(1.0));
         let ratio = "consumerBacklogSizeGB: 2\nbacklogDrainRatio: 0.9\n";
         assert_eq!(backlog(ratio), expected(0.9));
+    }
+
+    #[test]
+    fn a_key_in_the_wrong_place_is_refused() {
+        let message = |text: &str| workload(text).unwrap_err().to_string();
+        assert_eq!(
+            message(&format!("{SHAPE}replicationFactor: 3")),
+            "load.yaml: replicationFactor is allowed only in a class"
+        );
+        assert_eq!(
+            message("classes: [{testDurationMinutes: 1}]"),
+            "load.yaml: classes, entry 1: testDurationMinutes is not allowed in a class"
+        );
+        assert!(message("topics: 1\nclasses: []").contains("unknown key 'topics'"));
     }
 
     #[test]

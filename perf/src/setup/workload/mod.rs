@@ -6,6 +6,7 @@
 mod built_in;
 mod class;
 mod file;
+mod keys;
 mod size_distribution;
 
 pub use built_in::{BUILT_IN, DEFAULT};

@@ -1,28 +1,30 @@
 //! `messageSizeDistribution`: size ranges with weights. As in the OpenMessaging Benchmark, a range stands for its midpoint.
 
-use crate::input::settings_file::{FileError, SettingsFile};
+use super::keys::Keys;
+use crate::input::settings_file::{Count, FileError};
 use crate::load::record::STAMP_BYTES;
 use crate::load::size_mix::{SizeMix, WeightedSize};
 
-pub const KEY: &str = "messageSizeDistribution";
+const KEY: &str = "messageSizeDistribution";
 
 /// Reads `messageSizeDistribution`; `None` if it is absent or empty. Each record must hold the identifying bytes that the data-loss audit checks,
 /// so a smaller size is raised to fit them, with an entry in `not_applied`.
 pub fn read(
-    file: &SettingsFile,
+    file: &str,
+    keys: &Keys,
     not_applied: &mut Vec<String>,
 ) -> Result<Option<SizeMix>, FileError> {
     let invalid = |expected, got| FileError::Value {
-        file: file.file().to_owned(),
+        file: file.to_owned(),
         key: KEY.to_owned(),
         expected,
         got,
     };
     let mut sizes = Vec::new();
-    for (range, weight) in file.counts(KEY)? {
-        let Some(bytes) = midpoint_bytes(&range) else {
+    for (range, &Count(weight)) in keys.message_size_distribution.iter().flatten() {
+        let Some(bytes) = midpoint_bytes(range) else {
             let expected = "a mapping from ranges MIN-MAX, such as 0-256 or 1KB-4KB";
-            return Err(invalid(expected, range));
+            return Err(invalid(expected, range.clone()));
         };
         if bytes < STAMP_BYTES && weight > 0 {
             not_applied.push(format!(
@@ -63,9 +65,9 @@ mod tests {
     use super::*;
 
     fn mix(ranges: &str) -> Result<(Option<SizeMix>, Vec<String>), FileError> {
-        let file = SettingsFile::parse("a.yaml".to_owned(), &format!("{KEY}: {ranges}"), &[KEY])?;
+        let keys = crate::input::settings_file::parse("a.yaml", &format!("{KEY}: {ranges}"))?;
         let mut not_applied = Vec::new();
-        Ok((read(&file, &mut not_applied)?, not_applied))
+        Ok((read("a.yaml", &keys, &mut not_applied)?, not_applied))
     }
 
     #[test]
@@ -93,7 +95,7 @@ mod tests {
             ("{0-99: 0}", "sum above 0"),
             ("{0-99: -1}", "0-99 must be a whole number, not '-1'"),
             ("{0-99: 0.5}", "0-99 must be a whole number"),
-            ("[100]", "must be a mapping"),
+            ("[100]", "messageSizeDistribution: expected mapping"),
         ] {
             let message = mix(ranges).unwrap_err().to_string();
             assert!(message.contains(cause), "{message}");

@@ -37,7 +37,7 @@ pub mod work_meter;
 
 pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error, privacy};
 pub use fs::bad_sectors;
-pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};
+pub use machine::{boot, cpu_quota, descriptors, memory_limit, mounts, page_cache, pod, terminal};
 pub use memory::{chunk, page_allocator, page_toucher, recv};
 pub use sync::{answer, event, fifo_lock, oneshot, semaphore};
 pub use test_hooks::fault_point;

@@ -1,9 +1,9 @@
 //! Checks for the `discard` mount option (mount(8)), with which the file system trims a deleted file's blocks immediately.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::report::Finding;
+use corelog_io::mounts::{self, MountInfo};
 use corelog_io::pod;
 use corelog_metadata::health::shell_word;
 
@@ -11,17 +11,17 @@ const DISCARD: &str = "discard";
 
 /// Checks the mount of `directory`, which must exist. Returns `None` if the mount cannot be determined.
 pub(super) fn check(directory: &Path) -> Option<Finding> {
-    let mountinfo = fs::read("/proc/self/mountinfo").ok()?;
-    let mountinfo = String::from_utf8_lossy(&mountinfo);
-    let mount = Mount::of(&directory.canonicalize().ok()?, &mountinfo)?;
+    let mount = mount_of(&directory.canonicalize().ok()?, mounts::of_this_process())?;
     Some(finding(&mount, pod::is_in_pod()))
 }
 
-fn finding(mount: &Mount<'_>, is_in_pod: bool) -> Finding {
-    if !mount.discards() {
+fn finding(mount: &MountInfo, is_in_pod: bool) -> Finding {
+    // btrfs has discard=sync and discard=async. Only the first trims immediately.
+    let discard = mount.super_options.get("discard").map(Option::as_deref);
+    if !matches!(discard, Some(None | Some("sync"))) {
         return Finding::ok(DISCARD, "off: deleting segments does not delay writes");
     }
-    let point = shell_word(&mount.point.to_string_lossy());
+    let point = shell_word(&mount.mount_point.to_string_lossy());
     let fix = if is_in_pod {
         format!(
             "mount the volume of {point} without discard: remove it from the mountOptions of the \
@@ -41,35 +41,14 @@ fn finding(mount: &Mount<'_>, is_in_pod: bool) -> Finding {
     )
 }
 
-/// A line of `/proc/self/mountinfo` (proc(5)): `36 35 98:0 /root /point rw,noatime master:1 - ext4 /dev/sda1 rw,discard`.
-#[derive(Debug, PartialEq, Eq)]
-struct Mount<'a> {
-    point: PathBuf,
-    options: &'a str,
-}
-
-impl<'a> Mount<'a> {
-    /// Finds the mount that contains `directory`. Matches by path, not by device, because a container mounts one device many times, as for
-    /// `/etc/hosts`.
-    fn of(directory: &Path, mountinfo: &'a str) -> Option<Self> {
-        let mounts = mountinfo.lines().filter_map(|line| {
-            let (mount, file_system) = line.split_once(" - ")?;
-            let point = mount.split(' ').nth(4)?;
-            let point = point.replace("\\040", " ").replace("\\134", "\\").into();
-            let options = file_system.split(' ').nth(2)?;
-            Some(Self { point, options })
-        });
-        // If several mounts share a mount point, the last mount hides the others.
-        mounts
-            .filter(|mount| directory.starts_with(&mount.point))
-            .max_by_key(|mount| mount.point.as_os_str().len())
-    }
-
-    fn discards(&self) -> bool {
-        // btrfs has discard=sync and discard=async. Only the first trims immediately.
-        let mut options = self.options.split(',');
-        options.any(|option| matches!(option, "discard" | "discard=sync"))
-    }
+/// Finds the mount that contains `directory`. Matches by path, not by device, because a container mounts one device many times, as for
+/// `/etc/hosts`.
+fn mount_of(directory: &Path, mounts: Vec<MountInfo>) -> Option<MountInfo> {
+    // If several mounts share a mount point, the last mount hides the others.
+    mounts
+        .into_iter()
+        .filter(|mount| directory.starts_with(&mount.mount_point))
+        .max_by_key(|mount| mount.mount_point.as_os_str().len())
 }
 
 #[cfg(test)]
@@ -91,7 +70,7 @@ mod tests {
 ";
 
     fn found(directory: &str, mountinfo: &str) -> Finding {
-        let mount = Mount::of(Path::new(directory), mountinfo).unwrap();
+        let mount = mount_of(Path::new(directory), mounts::parse(mountinfo)).unwrap();
         finding(&mount, mountinfo == POD)
     }
 
@@ -103,7 +82,7 @@ mod tests {
             assert!(found.fix.unwrap().contains(&format!("nodiscard {point},")));
         }
         assert_eq!(found("/srv/data/a", MACHINE).status, Status::Ok);
-        assert_eq!(Mount::of(Path::new("/"), ""), None);
+        assert!(mount_of(Path::new("/"), Vec::new()).is_none());
     }
 
     #[test]

@@ -3,8 +3,8 @@
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError, RwLock};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use crate::driver;
 use corelog_base::config::IoBackend;
@@ -99,9 +99,6 @@ pub fn probe(count: usize) -> Probed {
 }
 
 fn own_thread_count() -> Option<usize> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let count = status
-        .lines()
-        .find_map(|line| line.strip_prefix("Threads:"))?;
-    count.trim().parse().ok()
+    let stat = procfs::process::Process::myself().ok()?.stat().ok()?;
+    stat.num_threads.try_into().ok()
 }

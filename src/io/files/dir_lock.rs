@@ -7,7 +7,7 @@
 //! The lock file holds one line: the owner's process id and, because process ids are reused, the start time of that process. On a full
 //! disk the file may stay empty. The lock still works then, but the next process cannot tell whether the owner has exited.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
@@ -200,13 +202,8 @@ impl FromStr for Owner {
 
 /// Returns the start time of a process, or `None` if the process does not exist or is a zombie.
 fn start_of(pid: u32) -> Option<u64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may contain any character. The state (field 3) follows it, and the start time is field 22.
-    let (_name, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_ascii_whitespace();
-    let is_zombie = matches!(fields.next()?, "Z" | "X");
-    let started_at = fields.nth(18)?.parse().ok()?;
-    (!is_zombie).then_some(started_at)
+    let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
+    (!matches!(stat.state, 'Z' | 'X')).then_some(stat.starttime)
 }
 
 #[cfg(test)]
@@ -274,7 +271,7 @@ mod tests {
             let lock = DirLock::acquire(&directory).expect("the lock");
             let others = (1..crate::driver::tied_files::TIED_FILES_MAX).map(|number| {
                 let other = directory.join(number.to_string());
-                fs::create_dir(&other).expect("a directory");
+                std::fs::create_dir(&other).expect("a directory");
                 DirLock::acquire(&other).expect("another lock")
             });
             let locks: Vec<_> = others.chain([lock]).collect();

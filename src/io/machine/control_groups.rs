@@ -6,6 +6,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use procfs::{FromRead, ProcessCGroup, ProcessCGroups};
+
+use super::mounts::{self, MountInfo};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hierarchy {
     V1,
@@ -24,9 +28,8 @@ impl Group {
     /// The cgroups of this process that may have the cgroup controller `controller`, such as `memory`. There is one per mounted hierarchy.
     pub(crate) fn of_this_process(controller: &str) -> Vec<Self> {
         // If these files cannot be read, the process is treated as having no control groups.
-        let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-        let (cgroup, mountinfo) = (read("/proc/self/cgroup"), read("/proc/self/mountinfo"));
-        groups_of(controller, &cgroup, &mountinfo)
+        let cgroups = ProcessCGroups::from_file("/proc/self/cgroup").map_or_default(|all| all.0);
+        groups_in(controller, &cgroups, &mounts::of_this_process())
     }
 
     pub(crate) fn new(hierarchy: Hierarchy, mount_point: &Path, below: impl AsRef<Path>) -> Self {
@@ -54,55 +57,36 @@ pub(crate) fn limit_in(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Parses the text of `/proc/self/cgroup` and `/proc/self/mountinfo` (proc(5)):
-///
-/// ```text
-/// 4:memory:/docker/f00          hierarchy, its controllers, the group's path within it
-/// 0::/user.slice                version 2 has no controllers here
-///
-/// 35 31 0:32 /docker/f00 /sys/fs/cgroup/memory rw,relatime shared:9 - cgroup cgroup rw,memory
-///            what is mounted, where                                   type         options
-/// ```
-fn groups_of(controller: &str, cgroup: &str, mountinfo: &str) -> Vec<Group> {
-    let path_of = |hierarchy| {
-        cgroup.lines().find_map(|line| {
-            let mut fields = line.splitn(3, ':').skip(1);
-            let (controllers, path) = (fields.next()?, fields.next()?);
-            let is_it = match hierarchy {
-                Hierarchy::V1 => controllers.split(',').any(|name| name == controller),
-                Hierarchy::V2 => controllers.is_empty(),
-            };
-            is_it.then_some(path)
-        })
-    };
-    let groups = mountinfo.lines().filter_map(|line| {
-        let (mount, file_system) = line.split_once(" - ")?;
-        let mut mount = mount.split(' ').skip(3);
-        let (root, mount_point) = (mount.next()?, mount.next()?);
-        let mut file_system = file_system.split(' ');
-        let (kind, options) = (file_system.next()?, file_system.nth(1)?);
-        let hierarchy = match kind {
-            "cgroup" if options.split(',').any(|name| name == controller) => Hierarchy::V1,
+fn groups_in(controller: &str, cgroups: &[ProcessCGroup], mounts: &[MountInfo]) -> Vec<Group> {
+    let groups = mounts.iter().filter_map(|mount| {
+        let hierarchy = match mount.fs_type.as_str() {
+            "cgroup" if mount.super_options.contains_key(controller) => Hierarchy::V1,
             "cgroup2" => Hierarchy::V2,
             _ => return None,
         };
-        let mount_point = PathBuf::from(unescaped(mount_point));
-        let path = Path::new(path_of(hierarchy)?);
+        let cgroup = cgroups.iter().find(|cgroup| match hierarchy {
+            Hierarchy::V1 => cgroup.controllers.iter().any(|name| name == controller),
+            Hierarchy::V2 => cgroup.controllers.is_empty(),
+        })?;
         // If the mounted part of the hierarchy does not contain the group, fall back to the mount point.
-        let below = path.strip_prefix(unescaped(root)).unwrap_or(Path::new(""));
-        Some(Group::new(hierarchy, &mount_point, below))
+        let below = Path::new(&cgroup.pathname).strip_prefix(&mount.root);
+        Some(Group::new(
+            hierarchy,
+            &mount.mount_point,
+            below.unwrap_or(Path::new("")),
+        ))
     });
     groups.collect()
-}
-
-/// Decodes the kernel's escape sequence for a space in a path.
-fn unescaped(path: &str) -> String {
-    path.replace("\\040", " ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn groups_of(controller: &str, cgroup: &str, mountinfo: &str) -> Vec<Group> {
+        let cgroups = ProcessCGroups::from_read(cgroup.as_bytes()).map_or_default(|all| all.0);
+        groups_in(controller, &cgroups, &mounts::parse(mountinfo))
+    }
 
     #[test]
     fn groups_are_found_where_they_are_mounted() {

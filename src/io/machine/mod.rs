@@ -5,6 +5,7 @@ pub(crate) mod control_groups;
 pub mod cpu_quota;
 pub mod descriptors;
 pub mod memory_limit;
+pub mod mounts;
 pub(crate) mod numa;
 pub mod page_cache;
 pub mod pod;

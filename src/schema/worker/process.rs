@@ -1,6 +1,5 @@
 //! The broker's handle on a worker process: starts it, watches its CPU time, and kills it.
 
-use std::fs;
 use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -8,6 +7,8 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use procfs::FromRead;
+use procfs::process::Stat;
 use rustix::process::Signal;
 
 use super::messages::{read_frame, write_frame};
@@ -87,15 +88,9 @@ impl Process {
     }
 
     fn cpu_time(&self) -> Option<Duration> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id())).ok()?;
-        // utime and stime are the 12th and 13th fields after the command name.
-        let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
-        let ticks: u64 = times
-            .map(|ticks| ticks.parse::<u64>().ok())
-            .sum::<Option<_>>()?;
-        Some(Duration::from_millis(
-            ticks * 1000 / rustix::param::clock_ticks_per_second(),
-        ))
+        let stat = Stat::from_file(format!("/proc/{}/stat", self.child.id())).ok()?;
+        let millis = (stat.utime + stat.stime) * 1000 / procfs::ticks_per_second();
+        Some(Duration::from_millis(millis))
     }
 }
 

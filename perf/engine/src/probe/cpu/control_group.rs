@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use procfs::{FromRead, ProcessCGroup, ProcessCGroups};
 use serde::{Deserialize, Serialize};
 
 use super::Pid;
@@ -19,15 +20,15 @@ pub struct WriteThrottle {
 
 pub(super) struct ControlGroups {
     mount_point: PathBuf,
-    /// The text of `/proc/PID/cgroup`, with lines such as `3:cpu,cpuacct:/pod` and `0::/user.slice`.
-    membership: String,
+    membership: Vec<ProcessCGroup>,
 }
 
 impl ControlGroups {
     pub(super) fn of(pid: Pid) -> Self {
         Self {
             mount_point: PathBuf::from(MOUNT_POINT),
-            membership: fs::read_to_string(format!("/proc/{}/cgroup", pid.0)).unwrap_or_default(),
+            membership: ProcessCGroups::from_file(format!("/proc/{}/cgroup", pid.0))
+                .map_or_default(|all| all.0),
         }
     }
 
@@ -78,11 +79,11 @@ impl ControlGroups {
     /// The directories of the process's cgroup and then of its ancestors. Inside a container, only some of these directories are visible. An
     /// empty `controller` selects cgroup v2.
     fn directories(&self, controller: &str) -> Vec<PathBuf> {
-        let path = self.membership.lines().find_map(|line| {
-            let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
-            let mut names = controllers.split(',');
-            names.any(|name| name == controller).then_some(path)
+        let cgroup = self.membership.iter().find(|cgroup| match controller {
+            "" => cgroup.controllers.is_empty(),
+            _ => cgroup.controllers.iter().any(|name| name == controller),
         });
+        let path = cgroup.map(|cgroup| cgroup.pathname.trim_start_matches('/'));
         let top = self.mount_point.join(controller);
         let groups = path
             .into_iter()
@@ -114,7 +115,7 @@ mod tests {
         }
         let groups = ControlGroups {
             mount_point: mount.path().to_owned(),
-            membership: membership.to_owned(),
+            membership: ProcessCGroups::from_read(membership.as_bytes()).unwrap().0,
         };
         (groups.cpu_quota_cores(), groups.write_throttle("7:1"))
     }

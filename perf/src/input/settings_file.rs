@@ -222,6 +222,13 @@ mod tests {
     }
 
     #[test]
+    fn a_property_may_be_a_long_number() {
+        let digits = "123456789012345678901234";
+        let read = settings(&format!("producerConfig: {{a: {digits}, b: -{digits}}}")).unwrap();
+        assert_eq!(read.producer_config.0["a"], digits);
+    }
+
+    #[test]
     fn a_file_with_a_byte_order_mark_and_crlf_is_read() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let text = "\u{feff}name: a\r\nproducerConfig: |\r\n  acks=all\r\n\r\n";
@@ -260,6 +267,7 @@ mod tests {
         for value in [
             "|\n  a=secret\n  acks\n",
             "[secret]",
+            "{a: !secret b}",
             "\"a=secret",
             "{a: secret, b: }",
         ] {

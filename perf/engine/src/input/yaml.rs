@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_path_to_error::Track;
 use serde_saphyr::{
-    DuplicateKeyPolicy, Error, MergeKeyPolicy, MessageFormatter, NonFiniteFloatPolicy,
+    DuplicateKeyPolicy, Error, MergeKeyPolicy, MessageFormatter, NonFiniteFloatPolicy, TagPolicy,
     UserMessageFormatter,
 };
 pub use serde_saphyr::{Location, Spanned};
@@ -25,7 +25,7 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
         duplicate_keys: DuplicateKeyPolicy::Error,
         merge_keys: MergeKeyPolicy::Merge,
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
-        local_tags_as_maps: false,
+        tag_policy: TagPolicy::RejectUnsupported,
         // All machines of a list may share one anchor.
         budget: serde_saphyr::budget! { enforce_alias_anchor_ratio: false },
     };
@@ -47,6 +47,10 @@ fn describe(error: &Error, path: &serde_path_to_error::Path) -> String {
         } => {
             let suggestion = nearest(field, expected.iter().copied());
             format!("unknown key '{field}'{}", did_you_mean(suggestion))
+        }
+        // A password that starts with `!` looks like a tag.
+        Error::UnsupportedTag { .. } => {
+            "unknown YAML tag; quote a value that starts with '!'".to_owned()
         }
         Error::Message { .. } => format!("{path} {reason}"),
         Error::Unexpected { .. } if path.iter().len() > 0 => format!("{path}: {reason}"),
@@ -102,6 +106,14 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<Node, E> {
+        Ok(Node::Scalar(value.to_string()))
+    }
+
+    fn visit_i128<E>(self, value: i128) -> Result<Node, E> {
+        Ok(Node::Scalar(value.to_string()))
+    }
+
+    fn visit_u128<E>(self, value: u128) -> Result<Node, E> {
         Ok(Node::Scalar(value.to_string()))
     }
 

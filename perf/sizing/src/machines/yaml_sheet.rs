@@ -81,6 +81,12 @@ mod tests {
     }
 
     #[test]
+    fn a_merge_key_includes_what_its_source_has_merged() {
+        let sheet = parse("a: &a {cores: 1}\nb: &b {<<: *a}\nmachines: [{<<: *b}]").unwrap();
+        assert_eq!(sheet.rows[0][0].header, "cores");
+    }
+
+    #[test]
     fn any_number_of_machines_may_share_one_anchor() {
         let machines = "- {<<: *base, name: a}\n".repeat(500);
         let text = format!("base: &base {{cores: 1}}\nmachines:\n{machines}");

@@ -74,13 +74,19 @@ struct ThreadCpu {
 
 impl ThreadCpu {
     fn of(task: &Task) -> ProcResult<Self> {
-        let (stat, status) = (task.stat()?, task.status()?);
+        let stat = task.stat()?;
+        let switches = task.status().map_or_default(|status| {
+            (
+                status.voluntary_ctxt_switches,
+                status.nonvoluntary_ctxt_switches,
+            )
+        });
         Ok(Self {
             time: CpuTime::of(&stat),
             name: stat.comm,
             runnable_s: (task.schedstat().ok()).map(|times| times.run_delay as f64 / 1e9),
-            voluntary_switches: status.voluntary_ctxt_switches.unwrap_or(0),
-            involuntary_switches: status.nonvoluntary_ctxt_switches.unwrap_or(0),
+            voluntary_switches: switches.0.unwrap_or(0),
+            involuntary_switches: switches.1.unwrap_or(0),
         })
     }
 }
@@ -122,15 +128,18 @@ impl CpuSnapshot {
         let threads = (process.tasks().map_err(io::Error::other)?.flatten())
             .filter_map(|task| Some((task.tid.cast_unsigned(), ThreadCpu::of(&task).ok()?)))
             .collect();
-        let status = process.status().map_err(io::Error::other)?;
+        // The CPU times do not depend on `status`, which lacks fields in sandboxes such as gVisor.
+        let (rss_kib, rss_peak_kib) = process
+            .status()
+            .map_or_default(|status| (status.vmrss, status.vmhwm));
         let groups = ControlGroups::of(pid);
         Ok(Self {
             pid,
             process: CpuTime::of(&stat),
             threads,
             started_ticks: stat.starttime,
-            rss_bytes: status.vmrss.unwrap_or(0) * 1024,
-            rss_peak_bytes: status.vmhwm.unwrap_or(0) * 1024,
+            rss_bytes: rss_kib.unwrap_or(0) * 1024,
+            rss_peak_bytes: rss_peak_kib.unwrap_or(0) * 1024,
             // Only root and the process's owner may read these.
             disk: process.io().ok().map(|io| DiskBytes {
                 written: io.write_bytes,

@@ -23,7 +23,7 @@ use super::response_shapes::supported_api;
 use super::security::{Security, SecurityFailure};
 use super::wait::{POLL_INTERVAL, Wait};
 pub use nonblocking::NonblockingConnection;
-use securing::is_throttled;
+pub use securing::is_throttled;
 use socket::{connect, drain, fill};
 use stream::Stream;
 pub use versions::SupportedVersions;
@@ -94,6 +94,16 @@ impl Connection {
         security: &Security,
     ) -> Result<Self, ClientError> {
         Self::open_supervised(address, options, security, &Wait::default())
+    }
+
+    /// Like `open_secured`, but fails at once if the broker throttles logins. It is for a caller
+    /// that has other connections to serve.
+    pub fn open_without_backoff(
+        address: &str,
+        options: &ClientOptions,
+        security: &Security,
+    ) -> Result<Self, ClientError> {
+        Self::open_once(address, options, security, &Wait::default())
     }
 
     /// Backs off and tries again while the broker throttles logins, for at most the response
@@ -381,7 +391,7 @@ impl Connection {
     /// Numbers the next request. A login that is due comes first.
     fn next_header(&mut self, api: ApiKey, version: i16) -> Result<RequestHeader, ClientError> {
         if self.is_login_due() {
-            self.renew_login()?;
+            self.renew_login(Self::open_supervised)?;
         }
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);

@@ -129,6 +129,13 @@ def test_a_connection_rate_that_stays_too_high_ends_a_command_with_that_cause(bi
     has(run(*command, code=1), "Too many connects")
 
 
+def test_a_benchmark_outlasts_throttled_renewals(binary, account):
+    account.aws.lifetime_s, account.aws.grace_s = 2, 600
+    account.msk.throttled = itertools.cycle([False, False, True, True, False])
+    benchmark_passes(binary, account, 4, {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{account.aws.url}/pod-identity"})
+    assert set(account.msk.faults) == {"too many connects", "the principal changed"}
+
+
 def test_a_renewal_as_another_principal_moves_to_a_new_connection(binary, folder, account):
     account.aws.lifetime_s, account.aws.grace_s = 2, 600
     pod = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{account.aws.url}/pod-identity"}

@@ -31,10 +31,10 @@ impl NonblockingConnection {
     }
 
     /// Re-authenticates with SASL, and blocks until that is done. No request may be in flight or partly written.
-    /// The socket may be another one afterwards.
+    /// The socket may be another one afterwards. After a throttled login, the caller backs off.
     pub fn renew_login(&mut self) -> Result<(), ClientError> {
         self.0.set_nonblocking(false)?;
-        self.0.renew_login()?;
+        self.0.renew_login(Connection::open_once)?;
         self.0.set_nonblocking(true)
     }
 }

@@ -11,11 +11,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::error::{ClientError, ErrorCode};
-use crate::security::{Exchange, SecurityFailure};
+use crate::security::{Exchange, Security, SecurityFailure};
+use crate::wait::Wait;
 use corelog_io::tls::explain;
 
-use super::Connection;
 use super::socket::handshake;
+use super::{ClientOptions, Connection};
 
 /// The fraction of a SASL session's lifetime after which the client re-authenticates.
 const RENEWAL_SHARE: f64 = 0.85;
@@ -32,7 +33,7 @@ const THROTTLED_TEXT: &str = "Too many connects";
 const NEW_PRINCIPAL_TEXT: &str = "Cannot change principals";
 
 /// A throttled login is an outage and no `SecurityFailure`, because a retry can succeed.
-pub(super) fn is_throttled(error: &ClientError) -> bool {
+pub fn is_throttled(error: &ClientError) -> bool {
     matches!(error, ClientError::Connect { source, .. } if source.kind() == ErrorKind::ResourceBusy)
 }
 
@@ -103,15 +104,13 @@ impl Connection {
 
     /// Re-authenticates. If the broker would accept the login only on a new connection, this
     /// replaces the socket. No response is lost: all earlier ones arrive before SaslHandshake's.
-    pub(super) fn renew_login(&mut self) -> Result<(), ClientError> {
+    pub(super) fn renew_login(
+        &mut self,
+        open: fn(&str, &ClientOptions, &Security, &Wait) -> Result<Self, ClientError>,
+    ) -> Result<(), ClientError> {
         match self.log_in() {
             Err(error) if is_new_principal(&error) || is_throttled(&error) => {
-                let new = Self::open_supervised(
-                    &self.address,
-                    &self.options,
-                    &self.security,
-                    &self.wait,
-                )?;
+                let new = open(&self.address, &self.options, &self.security, &self.wait)?;
                 (self.stream, self.login_due_at) = (new.stream, new.login_due_at);
                 Ok(())
             }

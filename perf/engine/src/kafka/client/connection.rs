@@ -10,7 +10,7 @@ use corelog_client::security::Security;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
 
-pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size};
+pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size, is_throttled};
 
 use super::error::ClientError;
 use super::named_cluster;
@@ -61,13 +61,24 @@ pub struct Connection(connection::Connection);
 impl Connection {
     /// Connects and fetches the broker's API versions.
     pub fn open(address: &str) -> Result<Self, ClientError> {
+        connection::Connection::open_secured(address, &OPTIONS, &Self::login_for(address)?)
+            .map(Self)
+    }
+
+    /// Like `open`, but fails at once if the broker throttles logins.
+    pub fn open_without_backoff(address: &str) -> Result<Self, ClientError> {
+        connection::Connection::open_without_backoff(address, &OPTIONS, &Self::login_for(address)?)
+            .map(Self)
+    }
+
+    fn login_for(address: &str) -> Result<Security, ClientError> {
         named_cluster::admit(address)?;
         let security = security();
         withheld_login::check(&security).map_err(|reason| ClientError::Connect {
             address: address.to_owned(),
             source: io::Error::other(reason),
         })?;
-        connection::Connection::open_secured(address, &OPTIONS, &security).map(Self)
+        Ok(security)
     }
 
     /// Converts the connection for a caller that does its own non-blocking I/O.

@@ -56,13 +56,13 @@ pub struct Link {
 
 impl Link {
     /// Connects, and calls `make_frame` with the negotiated Produce version.
-    pub fn open(
-        address: &str,
+    pub fn new(
+        connection: Connection,
         version_min: i16,
         version_max: i16,
         make_frame: impl FnOnce(i16) -> ProduceFrame,
     ) -> Result<Self, ClientError> {
-        let connection = Connection::open(address)?;
+        let address = connection.address();
         let version =
             connection
                 .versions()

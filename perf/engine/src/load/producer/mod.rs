@@ -58,6 +58,7 @@ use self::routes::Routes;
 use self::span::BatchSpan;
 use self::transactions::{TransactionResult, Transactions};
 use crate::kafka::client::cluster::Topic;
+use crate::kafka::client::connection::{Connection, is_throttled};
 use crate::kafka::client::error::ClientError;
 use crate::kafka::client::failure::Failure;
 use crate::kafka::client::transaction_coordinator::Flow;
@@ -68,6 +69,9 @@ use crate::probe::histogram::LatencyHistogram;
 
 /// The back-off after a broker closes or refuses a connection.
 const RECONNECT_DELAY_NS: u64 = 100_000_000;
+
+/// The pause after a throttled login. The jitter spreads the producers that were refused together.
+const THROTTLED_DELAY_NS: std::ops::Range<u64> = 500_000_000..1_000_000_000;
 
 /// The back-off before a failed batch is retried.
 const RESEND_DELAY_NS: u64 = 50_000_000;
@@ -154,7 +158,7 @@ impl Producer {
                 .begin_epoch(ProducerIdentity { id, epoch }, &producer.outcomes.ledger);
         }
         for broker in 0..producer.routes.addresses().len() {
-            let link = producer.open_link(broker)?;
+            let link = producer.open_link(broker, Connection::open)?;
             producer.paths.push(Path::Up {
                 link,
                 free_since_ns: 0,
@@ -177,14 +181,18 @@ impl Producer {
             .min(self.partitions_per_request_max())
     }
 
-    fn open_link(&self, broker: usize) -> Result<Box<Link>, ClientError> {
+    fn open_link(
+        &self,
+        broker: usize,
+        open: fn(&str) -> Result<Connection, ClientError>,
+    ) -> Result<Box<Link>, ClientError> {
         let transactions = self.transactions.as_ref();
         let (version_min, version_max) = match transactions.map(|transactions| transactions.flow) {
             Some(Flow::V2) => (PRODUCE_VERSION_V2, PRODUCE_VERSION_V2),
             Some(Flow::Classic) | None => (PRODUCE_VERSION_MIN, PRODUCE_VERSION_MAX),
         };
-        Link::open(
-            &self.routes.addresses()[broker].0,
+        Link::new(
+            open(&self.routes.addresses()[broker].0)?,
             version_min,
             version_max,
             |version| {
@@ -415,10 +423,15 @@ impl Producer {
         for broker in 0..self.paths.len() {
             if matches!(self.paths[broker], Path::Down { retry_ns } if retry_ns <= now_ns) {
                 let is_needed = self.routes.led_count(broker) > 0;
-                self.paths[broker] = match is_needed.then(|| self.open_link(broker)) {
+                // A pause for this broker would also stop the links to the others.
+                let open = Connection::open_without_backoff;
+                self.paths[broker] = match is_needed.then(|| self.open_link(broker, open)) {
                     Some(Ok(link)) => Path::Up {
                         link,
                         free_since_ns: self.clock.now_ns(),
+                    },
+                    Some(Err(error)) if is_throttled(&error) => Path::Down {
+                        retry_ns: self.clock.now_ns() + rand::random_range(THROTTLED_DELAY_NS),
                     },
                     _ => Path::Down {
                         retry_ns: self.clock.now_ns() + RECONNECT_DELAY_NS,

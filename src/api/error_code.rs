@@ -171,7 +171,6 @@ pub fn of_reassignment(error: &ReassignmentError) -> ResponseError {
         ReassignmentError::UnknownTopic | ReassignmentError::UnknownPartition(_) => {
             ResponseError::UnknownTopicOrPartition
         }
-        ReassignmentError::LevelTooLow(_) => ResponseError::UnsupportedVersion,
         ReassignmentError::Layout(error) => of_layout(error),
         ReassignmentError::ReplicationFactorChanged { .. } => {
             ResponseError::InvalidReplicationFactor
@@ -186,7 +185,6 @@ pub fn of_reassignment(error: &ReassignmentError) -> ResponseError {
 
 pub fn of_security_change(error: &SecurityChangeError) -> ResponseError {
     match error {
-        SecurityChangeError::LevelTooLow(_) => ResponseError::UnsupportedVersion,
         SecurityChangeError::OverLimit { .. } => ResponseError::PolicyViolation,
         SecurityChangeError::NoCredential => ResponseError::ResourceNotFound,
         SecurityChangeError::NotStored(error) => of_not_stored(error),

@@ -9,7 +9,7 @@ use corelog_base::model::ScramMechanism;
 use corelog_controller::{ControllerCommand, ScramChange};
 use corelog_io::answer::answer;
 use corelog_io::{executor, fs};
-use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_metadata::MetadataImage;
 use corelog_sasl::scram;
 use corelog_server::connection_rules::ConnectionRules;
 
@@ -18,7 +18,6 @@ use super::controller_executor::ControllerExecutor;
 const USER_COUNT_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 255;
 
-const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// An invalid `sasl.scram.initial.users.file`. `reason` never quotes the file, because a mistyped line may put a password where a name belongs.
@@ -56,8 +55,8 @@ pub(super) fn read(
     Ok(changes.collect())
 }
 
-/// Lets the initial users log in before they are stored in the metadata log. Storing them needs a cluster level (metadata version) that
-/// every node must support first, and brokers serve clients before then.
+/// Lets the initial users log in before they are stored in the metadata log. A broker may serve clients
+/// before the controller has stored them.
 pub(super) fn admit(users: &[ScramChange], rules: &ConnectionRules, image: &MetadataImage) {
     rules.admit_initial_users(users);
     if users.is_empty() && rules.offers_scram() && !image.has_had_scram_credential() {
@@ -106,10 +105,6 @@ pub(super) async fn create(controller: &ControllerExecutor, users: &[ScramChange
         let image = controller.find(|state, now| state.view(now)).await.image;
         if image.has_had_scram_credential() {
             return;
-        }
-        if !image.level().allows(ClusterLevel::Security) {
-            executor::sleep(LEVEL_POLL_INTERVAL).await;
-            continue;
         }
         let (sender, replied) = answer();
         let command = ControllerCommand::AlterScramCredentials {

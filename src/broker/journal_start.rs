@@ -8,7 +8,7 @@ use super::recovery::RecoveredAll;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::reached::Reached;
-use corelog_metadata::{ClusterLevel, Ending, Loss, MetadataImage};
+use corelog_metadata::{Ending, Loss, MetadataImage};
 use corelog_shard::log_dir::LogDir;
 use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::rings::{self, PreparedJournal};
@@ -110,7 +110,7 @@ pub fn restart(
         }
         let counts = (shard_count, log_dir_count);
         let buffer_bytes =
-            ack_buffers::size_bytes(data, configured_buffer_bytes(config), counts, size_bytes);
+            ack_buffers::size_bytes(data, config.ack_buffer_bytes(), counts, size_bytes);
         rings::prepare_with_ack_buffers(data, shard_count, size_bytes, buffer_bytes)
     };
     match prepare() {
@@ -121,12 +121,4 @@ pub fn restart(
         }
         prepared => Ok(prepared?),
     }
-}
-
-/// `log.ack.buffer.bytes`. Its default is 0 while the level is pinned for a rollback to 0.2.0 or earlier, because those releases refuse the
-/// ack buffers that a crash leaves behind.
-fn configured_buffer_bytes(config: &BrokerConfig) -> Option<u64> {
-    let pin = config.cluster.level_pin;
-    let allows_rollback = pin.is_some_and(|pin| pin < ClusterLevel::StoreIdentity.number());
-    config.ack_buffer_bytes().or(allows_rollback.then_some(0))
 }

@@ -204,11 +204,14 @@ impl JoiningNode {
         let clock_file = ClockFile::open(&parts.config, parts.cluster.clock(), &clock);
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
-                futures_lite::future::or(
-                    lifecycle.run(&ControllerExecutor::start(inputs)),
-                    futures_lite::future::or(probe.run(), clock_file.run()),
-                )
-                .await;
+                let controller = ControllerExecutor::start(inputs);
+                let upkeep = async {
+                    // A node that exits instead of migrating leaves its directory as it was.
+                    controller.until(|state, _| !state.awaits_migration()).await;
+                    futures_lite::future::or(probe.run(), clock_file.run()).await;
+                };
+                futures_lite::future::or(lifecycle.run(&controller), upkeep).await;
+                drop(controller);
                 // The shards send commands to this executor, so it runs until the process exits.
                 std::future::pending::<()>().await;
             })?;

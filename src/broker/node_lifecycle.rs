@@ -24,8 +24,7 @@ use corelog_io::executor;
 use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Acl, ClusterLevel, Loss, MetadataImage, Partition, PartitionRequest, Registration,
-    SecurityRecord,
+    Acl, Loss, MetadataImage, Partition, PartitionRequest, Registration, SecurityRecord,
 };
 use corelog_partition::recovery::standing;
 use corelog_partition::recovery::step::request_at_start;
@@ -271,7 +270,7 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     }
 }
 
-/// Whether the metadata lists all offline replicas of this broker, or is at a cluster level that cannot list them.
+/// Whether the metadata lists all offline replicas of this broker.
 fn lists_offline_replicas(view: &ClusterView, log_dirs: &LogDirs) -> bool {
     let nodes = view.image.nodes();
     let is_unlisted = |id: TopicPartition| {
@@ -279,8 +278,7 @@ fn lists_offline_replicas(view: &ClusterView, log_dirs: &LogDirs) -> bool {
         state.is_some_and(|state| state.replicas.contains(&view.node))
             && !nodes.is_replica_offline(view.node, id)
     };
-    nodes.level() < ClusterLevel::StoreIdentity
-        || !log_dirs.offline_replicas().into_iter().any(is_unlisted)
+    !log_dirs.offline_replicas().into_iter().any(is_unlisted)
 }
 
 /// Sends the metadata `image` to the shards. Completes when they have all applied it, or when the wait for a slow shard times out.

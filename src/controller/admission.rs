@@ -447,8 +447,15 @@ mod tests {
         let newest = LevelSupport::of_this_release(None);
         for (levels, expected) in [
             (newest, newest.newest),
-            (LevelSupport::of_this_release(Some(1)), 1),
-            (LevelSupport::UNANNOUNCED, 1),
+            (LevelSupport::of_this_release(Some(9)), 9),
+            (
+                LevelSupport {
+                    oldest: 1,
+                    newest: 9,
+                    ..newest
+                },
+                9,
+            ),
         ] {
             let mut nodes = controllers(&["host:2", "host:1"]);
             nodes[1].me.levels = levels;

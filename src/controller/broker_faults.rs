@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::contacts::Contacts;
 use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{BrokerFault, ClusterLevel, Ending, NodeRecord, Nodes, Registration};
+use corelog_metadata::{BrokerFault, Ending, NodeRecord, Nodes, Registration};
 
 const CRASH_LOOP_FROM: u32 = 3;
 
@@ -38,9 +38,8 @@ impl BrokerFaults {
         healing_delay: Duration,
         now: Monotonic,
     ) -> Vec<NodeRecord> {
-        // Record no faults if the cluster level (metadata version) is too low for fault records, or in a single-node cluster. A single node has no
-        // use for them, and its faulty disk would have to store them.
-        if !nodes.level().allows(ClusterLevel::DiskFaults) || nodes.members().count() == 1 {
+        // A single node has no use for faults, and its faulty disk would have to store them.
+        if nodes.members().count() == 1 {
             return Vec::new();
         }
         self.runs.retain(|node, _| nodes.broker(*node).is_some());
@@ -106,9 +105,8 @@ mod tests {
         };
         let example = Nodes::example();
         let members = example.members().cloned().map(NodeRecord::MemberSet);
-        let level = NodeRecord::FeatureLevelFinalized(ClusterLevel::DiskFaults.number());
         let empty = MetadataImage::new(ClusterId::from_bits(1));
-        let mut image = apply(&empty, members.chain([level]).collect());
+        let mut image = apply(&empty, members.collect());
         let (mut faults, mut now) = (BrokerFaults::default(), Monotonic::ZERO);
         let run = |(epoch, &(ending, seconds))| {
             if is_controller_new && image.nodes().fault(NODE).is_some() {

@@ -295,7 +295,7 @@ mod tests {
             epoch: None,
             address,
             may_vote: true,
-            levels: LevelSupport::UNANNOUNCED,
+            levels: LevelSupport::of_this_release(None),
         }
     }
 

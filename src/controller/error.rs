@@ -26,6 +26,12 @@ pub enum ControllerError {
     OnlineSettings(#[from] ConfigError),
     #[error("the node at {by} refused this node: {refusal}")]
     Refused { by: HostPort, refusal: Refusal },
+    #[error(
+        "node {node} runs an older release below cluster level {oldest}, where this release cannot \
+         join it. Stop all nodes, and then start them with this release. To upgrade one node at a \
+         time, first run 0.5.0 without cluster.level.pin on all nodes, until each is at level {oldest}"
+    )]
+    OlderPeer { node: NodeId, oldest: u16 },
     #[error("cannot apply entry {index} of the metadata log: {reason}")]
     Unfollowable { index: u64, reason: BadChange },
     #[error("broker {0} was unregistered, or another process has registered with its node.id")]
@@ -271,11 +277,6 @@ pub enum ReassignmentError {
     UnknownTopic,
     #[error("the topic has no partition {0}")]
     UnknownPartition(PartitionIndex),
-    #[error(
-        "reassignment needs cluster level {needed}, but the cluster is at level {0}: upgrade all nodes, and raise the level if it is pinned",
-        needed = ClusterLevel::Reassignment
-    )]
-    LevelTooLow(ClusterLevel),
     #[error("{0}")]
     Layout(#[from] LayoutError),
     #[error(
@@ -299,11 +300,6 @@ pub enum ReassignmentError {
 /// Why a change to an ACL, a SCRAM credential or a client quota fails.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum SecurityChangeError {
-    #[error(
-        "the change needs cluster level {needed}, but the cluster is at level {0}: upgrade all nodes, and raise the level if it is pinned",
-        needed = ClusterLevel::Security
-    )]
-    LevelTooLow(ClusterLevel),
     #[error("the change would exceed the limit of {limit} {what}")]
     OverLimit { what: &'static str, limit: usize },
     #[error("the credential to delete does not exist")]

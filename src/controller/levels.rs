@@ -112,11 +112,15 @@ mod tests {
     use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, QuorumRole, Registration};
     use corelog_peer::Heartbeat;
 
-    const OLD: LevelSupport = LevelSupport::UNANNOUNCED;
+    const OLD: LevelSupport = LevelSupport {
+        oldest: 1,
+        newest: 9,
+        pin: u16::MAX,
+    };
     const NEW: LevelSupport = LevelSupport::of_this_release(None);
-    const PINNED: LevelSupport = LevelSupport::of_this_release(Some(1));
+    const PINNED: LevelSupport = LevelSupport::of_this_release(Some(9));
 
-    /// A cluster at level 1 with the brokers 1 and 2 and the controller-only node 3.
+    /// A cluster at level 9 with the brokers 1 and 2 and the controller-only node 3.
     struct Cluster {
         image: MetadataImage,
         contacts: Contacts,
@@ -139,7 +143,7 @@ mod tests {
 
     impl Cluster {
         fn running(levels: [LevelSupport; 3]) -> Self {
-            let mut records = vec![NodeRecord::FeatureLevelFinalized(1)];
+            let mut records = vec![NodeRecord::FeatureLevelFinalized(9)];
             records.extend([1, 2, 3].map(|node| {
                 NodeRecord::MemberSet(process(node, OLD).as_member(QuorumRole::Voter))
             }));
@@ -174,7 +178,7 @@ mod tests {
         }
 
         fn automatic(&self) -> Result<(), String> {
-            let checked = self.announcements().check_automatic(self.image.nodes(), 2);
+            let checked = self.announcements().check_automatic(self.image.nodes(), 10);
             checked.map_err(|error| error.to_string())
         }
 
@@ -191,10 +195,10 @@ mod tests {
             let cluster = Cluster::running(levels);
             assert_eq!(
                 cluster.automatic(),
-                Err(format!("node {node} supports only level 1"))
+                Err(format!("node {node} supports only levels 1 to 9"))
             );
             assert!(matches!(
-                cluster.request(2),
+                cluster.request(10),
                 Err(LevelError::Unsupported(..))
             ));
         }
@@ -213,7 +217,7 @@ mod tests {
                 .contains("node 3 is not running")
         );
         assert!(matches!(
-            cluster.request(2),
+            cluster.request(10),
             Err(LevelError::Absent(NodeId(3)))
         ));
     }
@@ -223,9 +227,9 @@ mod tests {
         let pinned = Cluster::running([NEW, PINNED, NEW]);
         let mut starting = Cluster::running([NEW; 3]);
         starting.hear(2, NEW, None);
-        for (cluster, reason) in [(pinned, "cluster.level.pin=1"), (starting, "not serving")] {
+        for (cluster, reason) in [(pinned, "cluster.level.pin=9"), (starting, "not serving")] {
             assert!(cluster.automatic().unwrap_err().contains(reason));
-            assert!(cluster.request(2).unwrap());
+            assert!(cluster.request(10).unwrap());
         }
     }
 
@@ -233,7 +237,7 @@ mod tests {
     fn a_request_never_lowers_the_level_or_names_an_unknown_one() {
         let cluster = Cluster::running([NEW; 3]);
         assert!(matches!(cluster.request(0), Err(LevelError::Downgrade(_))));
-        assert!(!cluster.request(1).unwrap());
+        assert!(!cluster.request(9).unwrap());
         assert!(matches!(cluster.request(99), Err(LevelError::Unknown)));
     }
 }

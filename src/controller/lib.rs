@@ -28,6 +28,7 @@ mod lease;
 mod levels;
 mod log;
 mod membership;
+mod migration;
 mod plan;
 mod proposals;
 mod quorum;

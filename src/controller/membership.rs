@@ -15,6 +15,7 @@ use super::leadership::Leadership;
 use super::lease::Lease;
 use super::levels::Announcements;
 use super::log::{CHANGE_BYTES_MAX, LifecycleState, Save, SaveFailure};
+use super::migration;
 use super::plan::Basis;
 use super::quorum::{Quorum, QuorumEvent};
 use super::requests::Requests;
@@ -22,7 +23,7 @@ use super::view::ClusterView;
 use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
+use corelog_metadata::{DirectoryId, ImageVersion, LevelSupport, MetadataImage, Nodes};
 use corelog_peer::{
     Heartbeat, HeartbeatAck, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal,
     RaftMessage, Refusal,
@@ -43,7 +44,8 @@ pub(super) struct Membership {
     news: LeaderNews,
     lease: Lease,
     ticked_at: Monotonic,
-    /// Raft is suspended until this time. Set when a sole voter starts or a metadata log write fails, and cleared by the next successful write.
+    /// Raft is suspended until this time. Set when a sole voter or a node with old metadata starts, or a metadata log write fails,
+    /// and cleared by the next successful write.
     suspended_until: Option<Monotonic>,
     /// The data directory is an outdated copy, such as a restored backup. The node exits once it has saved a new directory id.
     has_outdated_directory: bool,
@@ -60,6 +62,10 @@ impl Membership {
         // Suspend Raft briefly on a sole voter, which would otherwise elect itself at once. Its data directory may be an old backup from when the
         // cluster had one voter. Heartbeats that arrive from other nodes during the pause reveal that.
         let listens = quorum.is_only_voter() && !config.cluster.is_single;
+        let may_have_older_peers = image.nodes().members().count() > 1
+            && migration::is_due(LevelSupport::of_node(&config.cluster), image.nodes());
+        let suspension = (listens.then_some(ANSWER_TIME))
+            .max(may_have_older_peers.then_some(migration::LISTENING_TIME));
         Ok(Self {
             quorum,
             basis: Basis {
@@ -73,7 +79,7 @@ impl Membership {
             news: LeaderNews::new(now),
             lease: Lease::default(),
             ticked_at: now,
-            suspended_until: listens.then_some(now + ANSWER_TIME),
+            suspended_until: suspension.map(|time| now + time),
             has_outdated_directory: false,
         })
     }
@@ -335,9 +341,12 @@ impl Membership {
             }
             if let Some(leadership) = &mut self.leadership {
                 let index = self.quorum.last_index();
-                leadership
-                    .advance(&mut self.quorum, &self.basis, contacts, now)
-                    .map_err(|reason| ControllerError::Unfollowable { index, reason })?;
+                let appended = if migration::is_due(me.levels, self.quorum.image().nodes()) {
+                    migration::append(me.levels, &mut self.quorum)
+                } else {
+                    leadership.advance(&mut self.quorum, &self.basis, contacts, now)
+                };
+                appended.map_err(|reason| ControllerError::Unfollowable { index, reason })?;
             }
             if !self.is_suspended(now)
                 && let Some(save) = self.quorum.advance()?

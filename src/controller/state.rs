@@ -15,6 +15,7 @@ use super::leadership::member_for;
 use super::levels::refusal_of;
 use super::log::{LifecycleState, NodeState, Save, SaveFailure};
 use super::membership::Membership;
+use super::migration;
 use super::quorum::{Quorum, TICK, check_snapshot};
 use super::view::{ClusterView, ClusterWatch};
 use corelog_base::config::{BrokerConfig, HostPort};
@@ -79,11 +80,7 @@ impl Controller {
             epoch: None,
             address: config.cluster.advertised_peer_listener.clone(),
             may_vote: config.cluster.roles.may_vote(),
-            levels: if config.cluster.announces_levels {
-                LevelSupport::of_this_release(config.cluster.level_pin)
-            } else {
-                LevelSupport::UNANNOUNCED
-            },
+            levels: LevelSupport::of_node(&config.cluster),
         };
         let stage = match image {
             Some(image) => Stage::Member(Box::new(Membership::new(
@@ -120,8 +117,14 @@ impl Controller {
         Some(self.membership()?.view(&self.me, &self.contacts, now))
     }
 
-    /// Whether the metadata image lists this node as a cluster member with its current identity, and the node knows the Raft leader. A sole voter
-    /// must also have given the other configured nodes time to refuse its connection.
+    /// Whether the node's metadata is still below the oldest cluster level at which it runs.
+    pub fn awaits_migration(&self) -> bool {
+        (self.membership()).is_some_and(|member| migration::is_due(self.me.levels, member.nodes()))
+    }
+
+    /// Whether the metadata image is migrated and lists this node as a cluster member with its current
+    /// identity, and the node knows the Raft leader. A sole voter must also have given the other
+    /// configured nodes time to refuse its connection.
     pub fn has_joined(&self, now: Monotonic) -> bool {
         self.membership().is_some_and(|it| {
             let is_member = it
@@ -129,6 +132,7 @@ impl Controller {
                 .member(self.me.node)
                 .is_some_and(|member| self.me.is(member));
             is_member
+                && !self.awaits_migration()
                 && it.quorum().leader().is_some()
                 && (!it.quorum().is_only_voter() || self.admission.is_unopposed(now))
         })
@@ -202,6 +206,10 @@ impl Controller {
     }
 
     pub fn on_peer(&mut self, event: PeerEvent<'_>, now: Monotonic) -> Result<(), ControllerError> {
+        if let PeerEvent::Message(sender, _) = &event {
+            let nodes = self.membership().map(Membership::nodes);
+            migration::check_peer(self.me.levels, nodes, &sender.identity)?;
+        }
         match event {
             PeerEvent::Refused(by, refusal) => self.on_refused(by, refusal, now)?,
             PeerEvent::Message(_, PeerMessage::Refused(meant, _))
@@ -303,7 +311,8 @@ impl Controller {
         // decode them.
         let level = self
             .membership()
-            .map_or(ClusterLevel::OLDEST, |member| member.nodes().level());
+            .map_or(ClusterLevel::OLDEST, |member| member.nodes().level())
+            .max(ClusterLevel::OLDEST);
         self.actions.retain(|action| match action {
             Action::Send(_, message) => level.allows(message.level()),
             Action::Save(..) | Action::Publish(_) | Action::Reply(_) => true,
@@ -425,7 +434,7 @@ impl Controller {
             Stage::Entering(..) => return Ok(()),
             Stage::Member(membership) => {
                 let (quorum, nodes) = (membership.quorum(), membership.nodes());
-                if quorum.leads() {
+                if quorum.leads() && !self.awaits_migration() {
                     member_for(from, nodes)?;
                 }
                 // The Raft leader sends a new node its first metadata image. If no leader is known, as before the first election, any node sends it.
@@ -498,6 +507,7 @@ impl Controller {
     }
 
     /// Adopts `snapshot` as the first metadata image of a node that is not in a cluster yet, if the image lists this node with its directory id.
+    /// An image that awaits its migration is ignored, because an older release may have sent it.
     fn enter(&mut self, snapshot: Snapshot) -> Result<(), Refusal> {
         let Stage::Empty(state) = self.stage else {
             return Ok(());
@@ -507,6 +517,7 @@ impl Controller {
             .nodes()
             .member(self.me.node)
             .is_some_and(|it| it.directory == self.me.directory)
+            && !migration::is_due(self.me.levels, image.nodes())
         {
             let save = Save::of_first_snapshot(state, snapshot);
             self.actions.push(Action::Save(save.clone(), image.clone()));

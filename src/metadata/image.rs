@@ -216,7 +216,7 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// The random ids (claims) that mark a remote store as this cluster's. `None` until a store is used at `ClusterLevel::StoreIdentity` or above.
+    /// The random ids (claims) that mark a remote store as this cluster's. `None` until a store is used.
     pub fn store_identity(&self) -> Option<&StoreIdentity> {
         self.store_identity.as_deref()
     }
@@ -360,7 +360,7 @@ impl MetadataImage {
                 let id = topic_id_from(*topic_id);
                 let topic = self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
                 self.remote.remove_topic(&topic);
-                if self.level() >= ClusterLevel::SafeDefaults {
+                if self.level().allows(ClusterLevel::SafeDefaults) {
                     Arc::make_mut(&mut self.deleted_topics).add(id, topic.name.as_str());
                 }
                 Ok(())

@@ -2,13 +2,17 @@
 
 use std::fmt;
 
+use corelog_base::config::{ClusterConfig, OLDEST_CLUSTER_LEVEL};
 use corelog_io::planted::Planted;
 
 /// A level defines which records may be in the metadata log, what applying them does, and which messages the nodes may exchange. Each level
 /// includes the levels below it. The level of a cluster never decreases.
+///
+/// No broker runs below [`Self::OLDEST`]. The lower levels only say how old metadata is replayed,
+/// up to the entry that migrates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterLevel {
-    /// Raft and replicated partitions. Release 0.1.1 supports only this level.
+    /// Raft and replicated partitions.
     Replication = 1,
     /// Adds partition reassignment, and the configs for recompression, segment jitter and write caching.
     Reassignment = 2,
@@ -33,21 +37,17 @@ pub enum ClusterLevel {
     SafeDefaults = 10,
 }
 
-/// The cluster level that the dead-letter topics of share groups need. Nodes below it know neither
-/// their group configs, nor archiving records, nor their peer messages.
-pub const DEAD_LETTERS_LEVEL: ClusterLevel = ClusterLevel::RisingBounds;
+const _: () = assert!(ClusterLevel::OLDEST.number() == OLDEST_CLUSTER_LEVEL);
 
 impl ClusterLevel {
     /// The cluster level's feature name in ApiVersions and UpdateFeatures. Kafka has no such feature, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
-    pub const OLDEST: Self = Self::Replication;
+    /// The oldest level at which this release runs.
+    pub const OLDEST: Self = Self::RisingBounds;
     pub const NEWEST: Self = Self::SafeDefaults;
 
-    /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
-    pub const SHARE_GROUPS: Self = Self::StoreIdentity;
-
-    /// All cluster levels, oldest first.
+    /// All cluster levels that metadata can have, oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
         [
             Self::Replication,
@@ -116,13 +116,6 @@ pub struct LevelSupport {
 }
 
 impl LevelSupport {
-    /// The cluster levels assumed for a node that announces none, such as a node of release 0.1.1.
-    pub const UNANNOUNCED: Self = Self {
-        oldest: 1,
-        newest: 1,
-        pin: u16::MAX,
-    };
-
     /// The cluster levels that this release supports. `pin` is the value of `cluster.level.pin`.
     pub const fn of_this_release(pin: Option<u16>) -> Self {
         Self {
@@ -133,6 +126,15 @@ impl LevelSupport {
                 None => u16::MAX,
             },
         }
+    }
+
+    pub fn of_node(config: &ClusterConfig) -> Self {
+        let own = Self::of_this_release(config.level_pin);
+        config.imitated_levels.as_ref().map_or(own, |levels| Self {
+            oldest: *levels.start(),
+            newest: *levels.end(),
+            ..own
+        })
     }
 
     pub fn includes(self, level: u16) -> bool {
@@ -147,9 +149,14 @@ impl LevelSupport {
     }
 }
 
+/// What a hello without levels means. Among controllers, only release 0.1.1 sends one.
 impl Default for LevelSupport {
     fn default() -> Self {
-        Self::UNANNOUNCED
+        Self {
+            oldest: 1,
+            newest: 1,
+            pin: u16::MAX,
+        }
     }
 }
 

@@ -1,11 +1,10 @@
 //! The offsets below which a partition's records are gone for good, whichever replica leads.
 
-use super::level::ClusterLevel;
 use super::lowered_bounds::EarlierDeletedEnds;
 use super::partition::{LogEnd, Partition};
 use corelog_base::model::{LeaderEpoch, Offset};
 
-/// The offsets up to which a partition's log is compacted and deleted. They are tracked only from [`ClusterLevel::DiskFaults`] on.
+/// The offsets up to which a partition's log is compacted and deleted. Metadata of 0.1.2 or earlier lacks them.
 /// The rkyv layout is part of the file format.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
@@ -85,10 +84,9 @@ pub fn ends_below_bounds(state: &Partition, end: Offset) -> bool {
 
 impl Partition {
     /// The partition after its leader has reported the log start offset `start`. `None` if nothing changes.
-    pub(super) fn with_log_start(&self, start: Offset, level: ClusterLevel) -> Option<Self> {
+    pub(super) fn with_log_start(&self, start: Offset) -> Option<Self> {
         let epoch = self.leader_epoch;
-        let is_recorded = level >= ClusterLevel::DiskFaults
-            && (start >= self.log_start || !self.is_replicated())
+        let is_recorded = (start >= self.log_start || !self.is_replicated())
             && (self.bounds.lacks_start(start, epoch) || start > self.log_start.max(Offset::ZERO));
         (is_recorded || start > self.log_start).then(|| {
             self.changed(|next| {
@@ -100,15 +98,14 @@ impl Partition {
                     });
                     next.bounds
                         .set_deleted_end(next.bounds.deleted_end.max(deleted));
-                    next.bounds.earlier_deleted_ends.limit_to(level);
                 }
             })
         })
     }
 
     /// The partition after its leader has reported that all replicas are compacted up to `end`. `None` if nothing changes.
-    pub(super) fn with_compacted_end(&self, end: Offset, level: ClusterLevel) -> Option<Self> {
-        (level >= ClusterLevel::DiskFaults && end > self.bounds.compacted_end)
+    pub(super) fn with_compacted_end(&self, end: Offset) -> Option<Self> {
+        (end > self.bounds.compacted_end)
             .then(|| self.changed(|next| next.bounds.compacted_end = end))
     }
 }
@@ -126,23 +123,17 @@ mod tests {
     /// Records below 40 are deleted, and all replicas are compacted up to 90.
     fn bounded() -> Partition {
         Partition::new(ALL.into())
-            .with_log_start(Offset(40), ClusterLevel::DiskFaults)
-            .and_then(|state| state.with_compacted_end(Offset(90), ClusterLevel::DiskFaults))
+            .with_log_start(Offset(40))
+            .and_then(|state| state.with_compacted_end(Offset(90)))
             .unwrap()
     }
 
     #[test]
-    fn no_bound_is_written_below_its_cluster_level() {
-        let (state, level) = (Partition::new(ALL.into()), ClusterLevel::Security);
-        assert_eq!(state.with_compacted_end(Offset(90), level), None);
-        let raised = state.with_log_start(Offset(40), level).unwrap();
-        assert_eq!(raised.bounds, LogBounds::default());
-        assert_eq!(raised.with_log_start(Offset(40), level), None);
-        let upgraded = raised.with_log_start(Offset(40), ClusterLevel::DiskFaults);
-        assert_eq!(
-            upgraded.unwrap().bounds.deleted_end,
-            bounded().bounds.deleted_end
-        );
+    fn a_log_start_offset_from_old_metadata_gets_its_deleted_end() {
+        let mut state = Partition::new(ALL.into());
+        state.log_start = Offset(40);
+        let recorded = state.with_log_start(Offset(40)).unwrap();
+        assert_eq!(recorded.bounds.deleted_end, bounded().bounds.deleted_end);
     }
 
     #[test]
@@ -177,31 +168,29 @@ mod tests {
     }
 
     /// After each of the `starts`, an election lowers the log start offset to 0.
-    fn after_deletions(starts: &[i64], level: ClusterLevel) -> Partition {
+    fn after_deletions(starts: &[i64]) -> Partition {
         starts.iter().fold(bounded(), |mut state, start| {
             state.log_start = Offset::ZERO;
             state.leader_epoch.0 += 1;
-            state.with_log_start(Offset(*start), level).unwrap()
+            state.with_log_start(Offset(*start)).unwrap()
         })
     }
 
     #[test]
     fn a_deleted_end_stays_until_a_later_one_covers_it() {
-        let ends = |starts, level| {
-            let ends = deleted_ends(&after_deletions(starts, level).bounds);
+        let ends = |starts| {
+            let ends = deleted_ends(&after_deletions(starts).bounds);
             Vec::from_iter(ends.map(|end| (end.epoch.0, end.offset.0)))
         };
-        let level = ClusterLevel::Mirroring;
-        assert_eq!(ends(&[30, 20], level), [(0, 40), (1, 30), (2, 20)]);
-        assert_eq!(ends(&[30, 20, 35], level), [(0, 40), (3, 35)]);
-        assert_eq!(ends(&[40], level), [(1, 40)]);
-        assert_eq!(ends(&[4, 3, 2, 1], level), [(1, 4), (2, 3), (3, 2), (4, 1)]);
-        assert_eq!(ends(&[30], ClusterLevel::StoreIdentity), [(1, 30)]);
+        assert_eq!(ends(&[30, 20]), [(0, 40), (1, 30), (2, 20)]);
+        assert_eq!(ends(&[30, 20, 35]), [(0, 40), (3, 35)]);
+        assert_eq!(ends(&[40]), [(1, 40)]);
+        assert_eq!(ends(&[4, 3, 2, 1]), [(1, 4), (2, 3), (3, 2), (4, 1)]);
     }
 
     #[test]
     fn the_bounds_survive_a_snapshot() {
-        let state = after_deletions(&[30, 20, 10], ClusterLevel::Mirroring);
+        let state = after_deletions(&[30, 20, 10]);
         let id = TopicPartition {
             topic: TopicId(uuid::Uuid::from_u128(7)),
             partition: PartitionIndex(0),

@@ -11,7 +11,6 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use super::image::MetadataImage;
-use super::level::ClusterLevel;
 use super::nodes::{NodeRecord, Nodes};
 use super::partition::{Loss, Partition};
 use super::record::MetadataRecord;
@@ -99,13 +98,11 @@ impl LogDirReport {
         }
     }
 
-    /// Whether this report must be written to the metadata: it differs from the stored report, its broker is registered, and the cluster level
-    /// supports such reports.
+    /// Whether this report must be written to the metadata: it differs from the stored report, and its broker is registered.
     pub fn is_due(&self, nodes: &Nodes) -> bool {
         let known = nodes.log_dirs(self.node);
         known.map_or(!self.directories.is_empty(), |known| known != self)
             && nodes.broker(self.node).is_some()
-            && nodes.level() >= ClusterLevel::StoreIdentity
     }
 
     /// The metadata record that stores this report. `None` unless `is_due` is true.

@@ -1,4 +1,4 @@
-//! All that cluster levels below [`ClusterLevel::RisingBounds`] need, and no other level does.
+//! What metadata from below [`ClusterLevel::RisingBounds`] needs, during its replay and afterwards.
 //!
 //! At those levels, an election lowers the log start offset and the compacted end to the end of the
 //! winner's log, and the winner assigns the offsets from there on again. Elections also run while the
@@ -30,18 +30,10 @@ impl EarlierDeletedEnds {
     pub(super) fn oldest_first(self) -> impl DoubleEndedIterator<Item = LogEnd> {
         self.0.into_iter().rev().flatten()
     }
-
-    /// Drops them below level 8, because a node of 0.3.0 would keep only the last `BoundsSet` record.
-    pub(super) fn limit_to(&mut self, level: ClusterLevel) {
-        if level < ClusterLevel::Mirroring {
-            *self = Self::default();
-        }
-    }
 }
 
-/// Whether an election may lower the log start offset. A leader whose log ends below that offset
-/// must then not report it: a consumer that started there would skip new records.
-pub fn may_be_lowered(level: ClusterLevel) -> bool {
+/// Whether an election lowers the log start offset.
+pub(super) fn may_be_lowered(level: ClusterLevel) -> bool {
     level < ClusterLevel::RisingBounds
 }
 

@@ -99,10 +99,8 @@ impl PartitionRequest {
             {
                 before.changed(|it| change.apply(it, nodes))
             }
-            RequestedChange::RaiseStart(to) if leads => before.with_log_start(to, nodes.level())?,
-            RequestedChange::RaiseCompactedEnd(to) if leads => {
-                before.with_compacted_end(to, nodes.level())?
-            }
+            RequestedChange::RaiseStart(to) if leads => before.with_log_start(to)?,
+            RequestedChange::RaiseCompactedEnd(to) if leads => before.with_compacted_end(to)?,
             RequestedChange::TransferLeadership(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
             RequestedChange::DeclineSuccessor if leads && before.successor.is_some() => {

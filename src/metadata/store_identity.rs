@@ -5,7 +5,6 @@
 //! `src/tiering/identity/README.md` has the protocol. The archived layouts are part of the file format.
 
 use super::image::MetadataImage;
-use super::level::ClusterLevel;
 use super::record::MetadataRecord;
 use corelog_base::model::NodeId;
 
@@ -93,7 +92,6 @@ impl StoreIdentity {
                     || [current.base, Marker::Claim(current.latest)].contains(&self.base);
                 is_base_kept && self.earlier.last() == Some(&current.latest)
             });
-        (is_next && image.level().allows(ClusterLevel::StoreIdentity))
-            .then(|| MetadataRecord::StoreIdentitySet(Box::new(self.clone())))
+        is_next.then(|| MetadataRecord::StoreIdentitySet(Box::new(self.clone())))
     }
 }

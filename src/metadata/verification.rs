@@ -77,7 +77,7 @@ impl Partition {
         });
         if has_crashed
             && self.elr.contains(&node)
-            && nodes.level().allows(ClusterLevel::DiskFaults)
+            && nodes.level() >= ClusterLevel::DiskFaults
             && !Planted::RestartedReplicaTrusted.is_here()
         {
             self.set_verified(node, false);
@@ -94,7 +94,7 @@ impl Partition {
     pub(super) fn release_replicas_outside_isr(&mut self, nodes: &Nodes) {
         let mut released = std::mem::take(&mut self.elr);
         released.append(&mut self.last_known);
-        if !released.is_empty() && nodes.level().allows(ClusterLevel::DiskFaults) {
+        if !released.is_empty() && nodes.level() >= ClusterLevel::DiskFaults {
             self.verification.witnesses = released;
         }
     }
@@ -152,7 +152,7 @@ impl Partition {
     /// Records that an unclean election has started the current leader epoch. Call this after the leader has been set.
     pub(super) fn note_unclean_election(&mut self, nodes: &Nodes) {
         self.verification.witnesses.clear();
-        if nodes.level().allows(ClusterLevel::DiskFaults) {
+        if nodes.level() >= ClusterLevel::DiskFaults {
             self.verification.unclean_epoch = Some(self.leader_epoch);
         }
     }

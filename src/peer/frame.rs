@@ -28,7 +28,7 @@ pub enum FrameKind {
     Piece = 3,
     Message = 4,
     Receipt = 5,
-    /// The tagged fields of the next message. Needs `ClusterLevel::Tiering`.
+    /// The tagged fields of the next message.
     Fields = 6,
 }
 

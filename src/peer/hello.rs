@@ -5,9 +5,10 @@
 //! | mark | oldest | newest | pin | zero | Hello (rkyv) ...
 //! ```
 //!
-//! The first 16 bytes announce the cluster levels (metadata versions) that the sender supports, little-endian. An early release
-//! (0.1.1) does not send them, and ignores them because rkyv reads a value from the end of its buffer. `mark` begins with the byte 0xff.
-//! A hello without the 16 bytes never does: it starts with a host name or an `Option` tag.
+//! The first 16 bytes announce the cluster levels (metadata versions) that the sender supports, little-endian.
+//! A hello without them is still read: 0.5.0 sends it to a shard, and 0.1.1 must get its refusal.
+//! `mark` begins with the byte 0xff. Such a hello never does: it starts with a host name or an
+//! `Option` tag.
 
 use std::net::IpAddr;
 
@@ -41,7 +42,7 @@ pub enum Target {
     Raft,
     /// A follower's replication connection to the shard with this index.
     Shard(u16),
-    /// A connection for transaction requests to the shard with this index. Needs `ClusterLevel::Security`.
+    /// A connection for transaction requests to the shard with this index.
     Transactions(u16),
 }
 
@@ -61,7 +62,7 @@ pub struct Identity {
     /// The address of the node's peer listener.
     pub address: HostPort,
     pub may_vote: bool,
-    /// The cluster levels that the node supports. Only connections between controllers announce them.
+    /// The cluster levels that the node supports. Only the controller reads them.
     #[rkyv(with = rkyv::with::Skip)]
     pub levels: LevelSupport,
 }
@@ -79,7 +80,7 @@ impl Identity {
             epoch: Some(broker.epoch),
             address: member.address.clone(),
             may_vote: member.may_vote,
-            levels: LevelSupport::UNANNOUNCED,
+            levels: LevelSupport::of_this_release(None),
         })
     }
 
@@ -110,16 +111,13 @@ impl Identity {
 impl Hello {
     pub fn encode(&self) -> Vec<u8> {
         let levels = self.from.levels;
-        let mut bytes = Vec::new();
-        if levels != LevelSupport::UNANNOUNCED {
-            bytes.extend(ANNOUNCEMENT_MARK);
-            bytes.extend(
-                [levels.oldest, levels.newest, levels.pin]
-                    .into_iter()
-                    .flat_map(u16::to_le_bytes),
-            );
-            bytes.resize(ANNOUNCEMENT_BYTES, 0);
-        }
+        let mut bytes = ANNOUNCEMENT_MARK.to_vec();
+        bytes.extend(
+            [levels.oldest, levels.newest, levels.pin]
+                .into_iter()
+                .flat_map(u16::to_le_bytes),
+        );
+        bytes.resize(ANNOUNCEMENT_BYTES, 0);
         bytes.extend_from_slice(&archive::encode(self));
         bytes
     }
@@ -198,11 +196,11 @@ mod tests {
     }
 
     #[test]
-    fn a_release_without_levels_reads_the_same_hello_without_the_announcement() {
+    fn a_hello_is_read_with_and_without_its_levels() {
         // Test both layouts: rkyv stores a short host name inline, and a long one before the struct.
         for host in ["a", "a-long-name.example"] {
-            let new = hello(host, LevelSupport::of_this_release(Some(1)));
-            let old = hello(host, LevelSupport::UNANNOUNCED);
+            let new = hello(host, LevelSupport::of_this_release(Some(9)));
+            let old = hello(host, LevelSupport::default());
             assert_eq!(Hello::decode(&new.encode()).unwrap(), new);
             assert_eq!(archive::decode::<Hello>(&new.encode()).unwrap(), old);
             assert_eq!(Hello::decode(&archive::encode(&old)).unwrap(), old);

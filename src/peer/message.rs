@@ -36,9 +36,10 @@ impl PeerMessage {
             | Self::Welcome(_)
             | Self::Refused(..)
             | Self::Raft(_)
-            | Self::Propose(_) => ClusterLevel::Replication,
-            Self::DiskQuestion | Self::DiskReport(_) => ClusterLevel::Reassignment,
-            Self::DiskTrouble(_) => ClusterLevel::DiskFaults,
+            | Self::Propose(_)
+            | Self::DiskQuestion
+            | Self::DiskReport(_)
+            | Self::DiskTrouble(_) => ClusterLevel::OLDEST,
             Self::Clock(_) => ClusterLevel::SafeDefaults,
         }
     }

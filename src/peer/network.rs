@@ -139,7 +139,7 @@ mod tests {
                 epoch: None,
                 address: HostPort::parse("node.example:9093").unwrap(),
                 may_vote: false,
-                levels: LevelSupport::UNANNOUNCED,
+                levels: LevelSupport::of_this_release(None),
             };
             let refusals = RefusalCounts::default();
             let network = PeerNetwork::start(

@@ -51,7 +51,6 @@ pub enum Refusal {
     Connections,
     #[error("the data directory of node {0} is an outdated copy")]
     OlderCopy(NodeId),
-    /// This variant is sent only over TLS, so it never reaches an older release that does not know it.
     #[error("the connecting side's certificate is not in peer.principals of the listening node")]
     NotANode,
 }

@@ -9,8 +9,8 @@
 //! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
 
 use crate::tagged_fields::{Tag, TaggedFields};
-use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
-use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
+use corelog_metadata::LogEnd;
 
 /// The most items (per-partition entries) in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
@@ -36,81 +36,29 @@ pub struct Report {
     pub items: Vec<(Ticket, FromFollower)>,
 }
 
-/// The state of the follower's shard, which every `Report` to the leader carries.
-///
-/// From `ClusterLevel::Tiering` on it travels in tagged fields. Below that level, each field that is not 0 is encoded as one more item at the
-/// end of the report: a `Cancel` for a partition that does not exist, with the field's value in `Ticket::number`. A leader of an earlier release
-/// that does not know the field finds nothing to cancel, and so ignores it.
+/// The state of the follower's shard, which every `Report` to the leader carries in tagged fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FollowerStatus {
     /// Consumers read from follower replicas of this shard, so the shard wants each new high watermark at once.
     pub has_consumers: bool,
     /// How full the follower's disk is: 0 if it accepts all writes, 1 if it refuses produce requests, 2 if it also refuses writes to internal
-    /// topics. When encoded as an item, it comes last in the report, because earlier releases look for it only there.
+    /// topics.
     pub guard_level: u64,
 }
 
-const GUARD_LEVEL_INDEX: PartitionIndex = PartitionIndex(-1);
-const HAS_CONSUMERS_INDEX: PartitionIndex = PartitionIndex(-2);
-
-impl Report {
-    /// Adds `status` in the form that the nodes of a cluster at `level` understand, and returns the report's tagged fields.
-    pub fn attach_status(&mut self, status: FollowerStatus, level: ClusterLevel) -> TaggedFields {
+impl FollowerStatus {
+    pub fn to_fields(self) -> TaggedFields {
         let mut fields = TaggedFields::default();
-        if level >= ClusterLevel::Tiering {
-            fields.push_number(Tag::HasConsumers, status.has_consumers.into());
-            fields.push_number(Tag::GuardLevel, status.guard_level);
-        } else {
-            self.push_status(status);
-        }
+        fields.push_number(Tag::HasConsumers, self.has_consumers.into());
+        fields.push_number(Tag::GuardLevel, self.guard_level);
         fields
     }
 
-    /// Takes the follower's status from the tagged fields or from the report's last items. Accepts both forms, because the follower may see a new
-    /// cluster level before or after its leader.
-    pub fn detach_status(&mut self, fields: &TaggedFields) -> FollowerStatus {
-        let of_items = self.pop_status();
-        FollowerStatus {
-            has_consumers: of_items.has_consumers || fields.number(Tag::HasConsumers) > 0,
-            guard_level: of_items.guard_level.max(fields.number(Tag::GuardLevel)),
+    pub fn of_fields(fields: &TaggedFields) -> Self {
+        Self {
+            has_consumers: fields.number(Tag::HasConsumers) > 0,
+            guard_level: fields.number(Tag::GuardLevel),
         }
-    }
-
-    pub fn push_status(&mut self, status: FollowerStatus) {
-        self.push_value(HAS_CONSUMERS_INDEX, status.has_consumers.into());
-        self.push_value(GUARD_LEVEL_INDEX, status.guard_level);
-    }
-
-    pub fn pop_status(&mut self) -> FollowerStatus {
-        let guard_level = self.pop_value(GUARD_LEVEL_INDEX);
-        FollowerStatus {
-            has_consumers: self.pop_value(HAS_CONSUMERS_INDEX) > 0,
-            guard_level,
-        }
-    }
-
-    fn push_value(&mut self, index: PartitionIndex, value: u64) {
-        if value > 0 {
-            let ticket = Ticket {
-                partition: status_partition(index),
-                leader_epoch: LeaderEpoch::UNKNOWN,
-                number: value,
-            };
-            self.items.push((ticket, FromFollower::Cancel));
-        }
-    }
-
-    fn pop_value(&mut self, index: PartitionIndex) -> u64 {
-        self.items
-            .pop_if(|(ticket, _)| ticket.partition == status_partition(index))
-            .map_or(0, |(ticket, _)| ticket.number)
-    }
-}
-
-fn status_partition(index: PartitionIndex) -> TopicPartition {
-    TopicPartition {
-        topic: TopicId::ZERO,
-        partition: index,
     }
 }
 
@@ -123,7 +71,7 @@ pub enum FromFollower {
     /// The follower's log is durable up to this offset.
     Acknowledge(Offset),
     Cancel,
-    /// The follower's log is compacted up to this offset. Valid until the subscription ends. Needs `ClusterLevel::DiskFaults`.
+    /// The follower's log is compacted up to this offset. Valid until the subscription ends.
     /// A tagged field adds the offset below which the follower has deleted its local segments because the remote store has them (tiered storage).
     Compacted(Offset),
 }
@@ -181,11 +129,10 @@ pub enum Truncation {
     StartOver(Offset),
     /// For a repair: the leader can restore the follower's records from this offset on, so the follower truncates to it.
     Repair(Offset),
-    /// Like `StartOver`, but the remote store has the records below this offset, so the follower rebuilds its log state from the store. Needs
-    /// `ClusterLevel::Tiering`.
+    /// Like `StartOver`, but the remote store has the records below this offset, so the follower rebuilds its log state from the store.
     Evicted(Offset),
     /// Like `StartOver`, for a tiered log whose earlier records neither the remote store nor a running replica has. The follower moves its segments
-    /// aside instead of deleting them, and continues at this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
+    /// aside instead of deleting them, and continues at this offset with the same log start offset.
     Unavailable(Offset),
     /// The follower must copy again the records that it has deleted from its local disk under tiered storage. It leaves the ISR and asks for a
     /// repair of its whole log. Sent only to a follower that has reported how far it has deleted its local segments.
@@ -207,45 +154,11 @@ mod tests {
     }
 
     #[test]
-    fn a_status_leaves_the_items_only_from_level_5_on() {
+    fn a_status_travels_in_tagged_fields() {
         let status = FollowerStatus {
             has_consumers: true,
             guard_level: 2,
         };
-        for (level, item_count) in [(ClusterLevel::DiskFaults, 2), (ClusterLevel::Tiering, 0)] {
-            let mut report = Report {
-                window_bytes: 0,
-                has_clients: false,
-                receipt_count: 0,
-                items: Vec::new(),
-            };
-            let fields = report.attach_status(status, level);
-            assert_eq!(report.items.len(), item_count);
-            assert_eq!(fields.as_bytes().is_empty(), item_count > 0);
-            assert_eq!(report.detach_status(&fields), status);
-            assert!(report.items.is_empty());
-        }
-    }
-
-    #[test]
-    fn a_status_travels_as_cancellations_with_the_guard_level_last() {
-        for (has_consumers, guard_level, item_count) in [(false, 0, 0), (true, 0, 1), (true, 2, 2)]
-        {
-            let status = FollowerStatus {
-                has_consumers,
-                guard_level,
-            };
-            let mut report = Report {
-                window_bytes: 0,
-                has_clients: false,
-                receipt_count: 0,
-                items: Vec::new(),
-            };
-            report.push_status(status);
-            assert_eq!(report.items.len(), item_count);
-            assert_eq!(report.clone().pop_value(GUARD_LEVEL_INDEX), guard_level);
-            assert_eq!(report.pop_status(), status);
-            assert!(report.items.is_empty());
-        }
+        assert_eq!(FollowerStatus::of_fields(&status.to_fields()), status);
     }
 }

@@ -7,9 +7,6 @@
 //!  0     2        4
 //! | tag | length | value ...
 //! ```
-//!
-//! Earlier releases refuse the frame, so a node sends it only from `ClusterLevel::Tiering` on. It accepts the frame at any level, because
-//! its peer may learn of a new level first.
 
 use super::refusal::Refusal;
 use corelog_base::model::Offset;

@@ -98,7 +98,7 @@ impl Parts {
         let replies = Replies::new(&context, deliveries.clone());
         let transaction_calls = TransactionCalls::new(&context);
 
-        let intake = Intake::new(&context, &continuing, &table, &replies, &transaction_calls);
+        let intake = Intake::new(&context, &continuing, &table, &replies);
 
         let remote = RemoteObjects::new(&context);
         let cursors = RemoteCursors::new(&context, &replies, &remote);

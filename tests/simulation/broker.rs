@@ -55,6 +55,16 @@ const MEMORY: MemoryShare = MemoryShare {
     cleaner_key_bytes: 1 << 20,
 };
 
+/// The release that a node plays. It always runs the current code, but with that release's levels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// 0.4.0, whose metadata needs the migration.
+    Early,
+    /// 0.5.0, which can share a cluster with the current release.
+    Previous,
+    Current,
+}
+
 /// The configuration of one incarnation of a broker.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -63,8 +73,7 @@ pub struct Setup {
     write_back_bytes: usize,
     /// With a small cache, reads combine bytes from the segment with bytes that are not written yet.
     tail_cache_bytes: usize,
-    /// The node announces no cluster levels, like release e9d3564.
-    pub is_old_release: bool,
+    pub release: Release,
 }
 
 impl Setup {
@@ -121,7 +130,7 @@ impl Setup {
             shard_count: rng.random_range(1..=shard_count_max),
             write_back_bytes,
             tail_cache_bytes,
-            is_old_release: false,
+            release: Release::Current,
         }
     }
 
@@ -428,7 +437,11 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         .map(|(name, value)| (name.as_str(), value.as_str()));
     let config = BrokerConfig::from_file_settings(settings.into_iter().chain(own).collect());
     let mut config = config.expect("settings that are right");
-    config.cluster.announces_levels = !setup.is_old_release;
+    config.cluster.imitated_levels = match setup.release {
+        Release::Early => Some(1..=8),
+        Release::Previous => Some(1..=9),
+        Release::Current => None,
+    };
     let shard_count = u16::try_from(setup.shard_count).expect("a few");
     NodeParts {
         config,

@@ -321,6 +321,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::SnapshotWithoutSecurity
         | Planted::RecordBeforeLevel
         | Planted::LevelRisesWithoutMember
+        | Planted::ServedBeforeMigration
         | Planted::BrokerEpochReused => Kind::Cluster,
         Planted::TruncateToHighWatermark
         | Planted::TruncationSkipped
@@ -416,6 +417,9 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::SnapshotWithoutSecurity => (0, DISAGREEMENT),
         Planted::RecordBeforeLevel => (1, &["written before its level: a record"]),
         Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
+        Planted::ServedBeforeMigration => {
+            (4, &["before the migration", "beside the early release"])
+        }
         Planted::TruncateToHighWatermark => (15, LACK),
         Planted::TruncationSkipped => (0, LACK),
         Planted::AckBeforeFollowerWrite => (0, LACK),

@@ -10,10 +10,8 @@ use kafka_protocol::protocol::StrBytes;
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::groups::consumer_protocol;
-use crate::transactions::transaction_coordinator::are_available;
 use corelog_base::config::KAFKA_METADATA_LEVEL;
 use corelog_base::protocol::api_versions;
-use corelog_metadata::level::DEAD_LETTERS_LEVEL;
 use corelog_metadata::{ClusterLevel, MetadataImage};
 
 /// The first version in which the client sends its software name and version.
@@ -30,7 +28,8 @@ pub(super) const GROUP_VERSION: &str = "group.version";
 const GROUP_VERSION_MAX: i16 = 1;
 
 pub(super) const SHARE_VERSION: &str = "share.version";
-const SHARE_VERSION_MAX: i16 = 2;
+/// At level 1, clients may use share groups, and at level 2 dead-letter topics.
+pub(super) const SHARE_VERSION_MAX: i16 = 2;
 
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 const TRANSACTION_VERSION_MAX: i16 = 2;
@@ -62,7 +61,7 @@ pub async fn handle(
     let mut response = with_features(api_versions::response(), &context.image());
     for (name, level_max, level) in [
         (GROUP_VERSION, GROUP_VERSION_MAX, group_version(&context)),
-        (SHARE_VERSION, SHARE_VERSION_MAX, share_version(&context)),
+        (SHARE_VERSION, SHARE_VERSION_MAX, SHARE_VERSION_MAX),
         (
             TRANSACTION_VERSION,
             TRANSACTION_VERSION_MAX,
@@ -92,22 +91,9 @@ pub(super) fn group_version(context: &impl AdminContext) -> i16 {
     consumer_protocol::check_available(context).map_or(0, |()| GROUP_VERSION_MAX)
 }
 
-/// The finalized level of the feature `share.version`. At level 1, clients may use share groups, and at level 2 dead-letter topics.
-pub(super) fn share_version(context: &impl AdminContext) -> i16 {
-    if context.image().level() >= DEAD_LETTERS_LEVEL {
-        SHARE_VERSION_MAX
-    } else {
-        crate::share::are_available(context).into()
-    }
-}
-
 /// The finalized level of the feature `transaction.version`. At level 2, Java and franz-go use the transaction protocol of KIP-890.
 pub fn transaction_version(context: &impl AdminContext) -> i16 {
-    if are_available(&context.image()) {
-        context.config().transactions.version
-    } else {
-        0
-    }
+    context.config().transactions.version
 }
 
 /// Adds the features that every cluster has: Corelog's cluster level (its own metadata format version) and Kafka's `metadata.version`.
@@ -163,35 +149,24 @@ mod tests {
     }
 
     #[test]
-    fn group_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {
+    fn group_version_is_finalized_if_the_config_allows_it() {
         let finalized = |context| finalized_level(context, GROUP_VERSION);
         assert_eq!(finalized(TestContext::new()), Some(1));
         let classic = [("group.coordinator.rebalance.protocols", "classic")];
         assert_eq!(finalized(TestContext::with_settings(&classic)), None);
-        let upgrading = TestContext::new().at_level(ClusterLevel::DiskFaults);
-        assert_eq!(finalized(upgrading), None);
     }
 
     #[test]
-    fn transaction_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {
+    fn transaction_version_is_finalized_if_the_config_allows_it() {
         let finalized = |context| finalized_level(context, TRANSACTION_VERSION);
         assert_eq!(finalized(TestContext::new()), Some(2));
         let disabled = TestContext::with_settings(&[(TRANSACTION_VERSION, "0")]);
         assert_eq!(finalized(disabled), None);
-        let upgrading = TestContext::new().at_level(ClusterLevel::Reassignment);
-        assert_eq!(finalized(upgrading), None);
     }
 
     #[test]
-    fn share_version_is_finalized_from_its_cluster_level_on() {
+    fn share_version_is_finalized_with_dead_letters() {
         assert_eq!(finalized_level(TestContext::new(), SHARE_VERSION), Some(2));
-        let without_dead_letters = TestContext::new().at_level(ClusterLevel::Mirroring);
-        assert_eq!(
-            finalized_level(without_dead_letters, SHARE_VERSION),
-            Some(1)
-        );
-        let upgrading = TestContext::new().at_level(ClusterLevel::Tiering);
-        assert_eq!(finalized_level(upgrading, SHARE_VERSION), None);
     }
 
     #[test]
@@ -199,9 +174,9 @@ mod tests {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(string("a"))
             .with_client_software_version(string("1"));
-        let context = TestContext::new().at_level(ClusterLevel::Replication);
+        let context = TestContext::new().at_level(ClusterLevel::OLDEST);
         let response = read_back(&run(handle(context, request, 4)), 4);
-        let ([supported, kafka_supported, _, _, _], [finalized, kafka_finalized]) = (
+        let ([supported, kafka_supported, _, _, _], [finalized, kafka_finalized, _, _, _]) = (
             &response.supported_features[..],
             &response.finalized_features[..],
         ) else {
@@ -213,11 +188,11 @@ mod tests {
         );
         assert_eq!(
             (supported.min_version, supported.max_version),
-            (1, ClusterLevel::NEWEST.number() as i16)
+            (9, ClusterLevel::NEWEST.number() as i16)
         );
         assert_eq!(
             (finalized.min_version_level, finalized.max_version_level),
-            (1, 1)
+            (9, 9)
         );
         assert!(response.finalized_features_epoch >= 0);
         assert_eq!(

@@ -16,7 +16,6 @@ use crate::admin_context::AdminContext;
 use crate::gate::{DENIED, Operation, Resource};
 use crate::internal_topics;
 use crate::text::{message, text};
-use crate::transactions::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use corelog_metadata::Topic;
 
@@ -112,7 +111,6 @@ async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, R
             Ok(topic) => Ok(topic),
             Err(error) => Err((error, "cannot create the __consumer_offsets topic")),
         },
-        TRANSACTION if !are_available(&context.image()) => Err(LEVEL_TOO_LOW),
         TRANSACTION => internal_topics::ensure(context, TRANSACTION_STATE_TOPIC)
             .await
             .map_err(|error| (error, "cannot create the __transaction_state topic")),
@@ -154,7 +152,6 @@ fn coordinator_of(
 mod tests {
     use super::*;
     use crate::test_context::{TestContext, read_back, run, string};
-    use corelog_metadata::ClusterLevel;
 
     /// Returns the error code, node id and port for each key.
     fn ask(
@@ -225,17 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn share_groups_and_transactions_below_level_3_have_no_coordinator() {
-        let context = TestContext::new().at_level(ClusterLevel::Reassignment);
-        let refused = ResponseError::TransactionalIdAuthorizationFailed;
+    fn share_groups_and_unknown_key_types_have_no_coordinator() {
+        let context = TestContext::new();
         for version in 1..=6 {
-            for (key_type, error) in [
-                (TRANSACTION, refused),
-                (SHARE, ResponseError::CoordinatorNotAvailable),
-            ] {
-                let answers = ask(&context, "t", key_type, version);
-                assert_eq!(answers[0].0, error.code(), "version {version}");
-            }
+            assert_eq!(
+                ask(&context, "t", SHARE, version)[0].0,
+                ResponseError::CoordinatorNotAvailable.code()
+            );
             assert_eq!(
                 ask(&context, "t", 9, version)[0].0,
                 ResponseError::InvalidRequest.code()

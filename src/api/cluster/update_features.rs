@@ -7,8 +7,8 @@ use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::api_versions::{
-    GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, TRANSACTION_VERSION, group_version,
-    share_version, transaction_version,
+    GROUP_VERSION, METADATA_VERSION, SHARE_VERSION, SHARE_VERSION_MAX, TRANSACTION_VERSION,
+    group_version, transaction_version,
 };
 use crate::admin_context::AdminContext;
 use crate::error_code;
@@ -95,27 +95,20 @@ fn requested_level(
     if update.feature.as_str() == GROUP_VERSION {
         return (update.max_version_level == group_version(context))
             .then_some(None)
-            .ok_or("the broker config group.coordinator.rebalance.protocols sets this level, from cluster level 5 on");
+            .ok_or("the broker config group.coordinator.rebalance.protocols sets this level");
     }
     if update.feature.as_str() == SHARE_VERSION {
         // An upgrade to level 1 still succeeds at level 2, because scripts for earlier releases ask for it.
-        let current = share_version(context);
-        let lowest = if is_downgrade {
-            current
-        } else {
-            current.min(1)
-        };
-        return (lowest..=current)
+        let lowest = if is_downgrade { SHARE_VERSION_MAX } else { 1 };
+        return (lowest..=SHARE_VERSION_MAX)
             .contains(&update.max_version_level)
             .then_some(None)
-            .ok_or("this level is 1 from cluster level 6 on, and 2 from cluster level 9 on");
+            .ok_or("this level is always 2");
     }
     if update.feature.as_str() == TRANSACTION_VERSION {
         return (update.max_version_level == transaction_version(context))
             .then_some(None)
-            .ok_or(
-                "the broker config transaction.version sets this level, from cluster level 3 on",
-            );
+            .ok_or("the broker config transaction.version sets this level");
     }
     if update.feature.as_str() == METADATA_VERSION {
         return (update.max_version_level == KAFKA_METADATA_LEVEL)
@@ -169,9 +162,9 @@ mod tests {
     #[test]
     fn an_upgrade_raises_the_level_unless_it_only_validates() {
         for version in 0..=2 {
-            let context = TestContext::new().at_level(ClusterLevel::Replication);
-            for (validate_only, level) in [(true, 1), (false, 2), (false, 2)] {
-                let response = ask(&context, version, &[(LEVEL, 2, UPGRADE)], validate_only);
+            let context = TestContext::new().at_level(ClusterLevel::OLDEST);
+            for (validate_only, level) in [(true, 9), (false, 10), (false, 10)] {
+                let response = ask(&context, version, &[(LEVEL, 10, UPGRADE)], validate_only);
                 assert_eq!((response.error_code, response.error_message), (0, None));
                 assert_eq!(response.results.len(), usize::from(version <= 1));
                 assert_eq!(context.image().level().number(), level);
@@ -181,25 +174,25 @@ mod tests {
 
     #[test]
     fn one_invalid_update_fails_the_request_and_changes_nothing() {
-        let context = TestContext::new().at_level(ClusterLevel::Replication);
+        let context = TestContext::new().at_level(ClusterLevel::OLDEST);
         for (update, reason) in [
             ((LEVEL, 0, UPGRADE), "never lowered"),
             ((LEVEL, 0, SAFE_DOWNGRADE), "never lowered"),
             ((LEVEL, 0, UNSAFE_DOWNGRADE), "never lowered"),
-            ((LEVEL, 2, SAFE_DOWNGRADE), "higher level"),
-            ((LEVEL, 99, UPGRADE), "supports only levels 1 to"),
+            ((LEVEL, 10, SAFE_DOWNGRADE), "higher level"),
+            ((LEVEL, 99, UPGRADE), "supports only levels 9 to"),
             ((LEVEL, -1, UPGRADE), "negative"),
-            ((LEVEL, 2, 0), "upgrade type"),
-            ((TRANSACTION_VERSION, 2, UPGRADE), "broker config"),
+            ((LEVEL, 10, 0), "upgrade type"),
+            ((TRANSACTION_VERSION, 1, UPGRADE), "broker config"),
             ((METADATA_VERSION, 30, UPGRADE), "fixed level"),
             ((METADATA_VERSION, 0, UNSAFE_DOWNGRADE), "fixed level"),
-            ((GROUP_VERSION, 1, UPGRADE), "cluster level 5"),
+            ((GROUP_VERSION, 0, SAFE_DOWNGRADE), "broker config"),
             (
                 ("streams.version", 1, UPGRADE),
                 "does not have this feature",
             ),
         ] {
-            let response = ask(&context, 2, &[(LEVEL, 2, UPGRADE), update], false);
+            let response = ask(&context, 2, &[(LEVEL, 10, UPGRADE), update], false);
             assert_eq!(
                 response.error_code,
                 ResponseError::InvalidUpdateVersion.code()
@@ -208,7 +201,7 @@ mod tests {
                 response.error_message.unwrap().contains(reason),
                 "{update:?}"
             );
-            assert_eq!(context.image().level(), ClusterLevel::Replication);
+            assert_eq!(context.image().level(), ClusterLevel::OLDEST);
         }
     }
 

@@ -255,7 +255,6 @@ mod tests {
     use super::*;
     use crate::test_context::{TestContext, read_back, string};
     use corelog_base::model::Principal;
-    use corelog_metadata::ClusterLevel;
 
     fn join(topics: &[&str]) -> ConsumerGroupHeartbeatRequest {
         let names = topics.iter().map(|name| WireTopicName(string(name)));
@@ -276,21 +275,14 @@ mod tests {
     }
 
     #[test]
-    fn the_protocol_needs_the_cluster_level_and_the_config() {
+    fn the_protocol_needs_its_config() {
         let none = LastLeave::default();
         assert_eq!(admit(&TestContext::new(), &none, &join(&[]), 1), Ok(None));
         let classic = [("group.coordinator.rebalance.protocols", "classic")];
-        for (context, cause) in [
-            (
-                TestContext::new().at_level(ClusterLevel::DiskFaults),
-                "level 5",
-            ),
-            (TestContext::with_settings(&classic), classic[0].0),
-        ] {
-            let (error, reason) = admit(&context, &none, &join(&[]), 1).unwrap_err();
-            assert_eq!(error, ResponseError::UnsupportedVersion);
-            assert!(reason.contains(cause), "{reason}");
-        }
+        let context = TestContext::with_settings(&classic);
+        let (error, reason) = admit(&context, &none, &join(&[]), 1).unwrap_err();
+        assert_eq!(error, ResponseError::UnsupportedVersion);
+        assert!(reason.contains(classic[0].0), "{reason}");
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::error_code;
 use crate::text::{message, text};
 use corelog_controller::{ControllerCommand, NotStored, QuotaChange};
 use corelog_metadata::quota::QuotaKind;
-use corelog_metadata::{ClusterLevel, QuotaEntity, QuotaName};
+use corelog_metadata::{QuotaEntity, QuotaName};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -56,15 +56,6 @@ enum Invalid {
     Value { key: String, max: i64 },
     #[error("{0} must be a finite number above 0")]
     NotPositive(String),
-    #[error(
-        "{} needs cluster level {}, but the cluster is at level {level}: upgrade all nodes, and raise the level if it is pinned",
-        .kind.key(),
-        .kind.level()
-    )]
-    Level {
-        kind: QuotaKind,
-        level: ClusterLevel,
-    },
 }
 
 pub async fn describe(
@@ -129,10 +120,8 @@ pub async fn alter(
     _version: i16,
 ) -> AlterClientQuotasResponse {
     let (mut seen, mut changes) = (BTreeSet::new(), Vec::new());
-    let level = context.image().level();
     let checked = request.entries.iter().map(|entry| {
         let change = change_of(entry)?;
-        check_level(&change, level)?;
         if !seen.insert(change.entity.clone()) {
             return Err(Invalid::RepeatedEntity);
         }
@@ -150,9 +139,6 @@ pub async fn alter(
     let results = results.unwrap_or_else(|_| vec![Err(NotStored::Unconfirmed.into()); count]);
     let mut results = results.into_iter();
     let outcomes = checked.into_iter().map(|checked| match checked {
-        Err(invalid @ Invalid::Level { .. }) => {
-            (ResponseError::UnsupportedVersion.code(), message(invalid))
-        }
         Err(invalid) => (ResponseError::InvalidRequest.code(), message(invalid)),
         Ok(()) => match results.next().expect("each change has a result") {
             Ok(()) => (0, None),
@@ -163,14 +149,6 @@ pub async fn alter(
         },
     });
     alter_response(request, outcomes)
-}
-
-/// An older broker would store a newer quota without enforcing it. The level never decreases, so this broker's view of it is enough.
-fn check_level(change: &QuotaChange, level: ClusterLevel) -> Result<(), Invalid> {
-    let set = change.values.iter().filter(|(_, value)| value.is_some());
-    let mut kinds = set.filter_map(|(key, _)| QuotaKind::of_key(key));
-    let too_new = kinds.find(|kind| !level.allows(kind.level()));
-    too_new.map_or(Ok(()), |kind| Err(Invalid::Level { kind, level }))
 }
 
 /// Builds the AlterClientQuotas response. `outcomes` has an error code and a message for each entry of the request.
@@ -372,23 +350,6 @@ mod tests {
                 assert_eq!(set(value), Err(Invalid::NotPositive(key.into())));
             }
         }
-    }
-
-    #[test]
-    fn a_quota_can_be_set_only_once_every_broker_enforces_it() {
-        let is_allowed = |key: &str, value, level| {
-            let change = QuotaChange {
-                entity: QuotaEntity::Ip(QuotaName::Default),
-                values: vec![(key.into(), value)],
-            };
-            check_level(&change, level).is_ok()
-        };
-        let (older, newer) = (ClusterLevel::Mirroring, ClusterLevel::RisingBounds);
-        for key in ["request_percentage", "controller_mutation_rate"] {
-            assert!(!is_allowed(key, Some(1.0), older));
-            assert!(is_allowed(key, Some(1.0), newer) && is_allowed(key, None, older));
-        }
-        assert!(is_allowed("producer_byte_rate", Some(1.0), older));
     }
 
     #[test]

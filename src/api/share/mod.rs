@@ -1,5 +1,4 @@
-//! The APIs of share groups (KIP-932). As in Kafka, they are always advertised. They return UNSUPPORTED_VERSION until the cluster level (metadata
-//! version) supports share groups.
+//! The APIs of share groups (KIP-932).
 
 pub mod alter_offsets;
 mod codec;
@@ -21,28 +20,16 @@ use crate::groups::group_coordinator::{ask, wrong_answer};
 use corelog_coordinator::group::{
     GROUP_NAME_BYTES_MAX, GroupAnswer, GroupError, GroupId, GroupRequest, ShareAnswer, ShareRequest,
 };
-use corelog_metadata::ClusterLevel;
 
 /// An error code and the error message for the response.
 type Failure = (ResponseError, String);
 
-pub fn are_available(context: &impl AdminContext) -> bool {
-    context.image().level() >= ClusterLevel::SHARE_GROUPS
-}
-
-/// Returns the group id `name`. Fails unless the cluster supports share groups, the client may perform `operation` on the group, and the id is valid.
+/// Returns the group id `name`. Fails unless the client may perform `operation` on the group, and the id is valid.
 fn admit(
     context: &impl AdminContext,
     operation: Operation,
     name: &str,
 ) -> Result<GroupId, Failure> {
-    if !are_available(context) {
-        let (needed, level) = (ClusterLevel::SHARE_GROUPS, context.image().level());
-        let reason = format!(
-            "share groups need cluster level {needed}, but the cluster is at level {level}; finish the upgrade"
-        );
-        return Err((ResponseError::UnsupportedVersion, reason));
-    }
     context
         .authorize(operation, Resource::Group(name))
         .map_err(denied)?;

@@ -5,9 +5,7 @@ use kafka_protocol::messages::ProducerId as WireProducerId;
 use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
-use super::transaction_coordinator::{
-    LEVEL_TOO_LOW, allocate_producer_id, are_available, ask_for_producer, code_for,
-};
+use super::transaction_coordinator::{allocate_producer_id, ask_for_producer, code_for};
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use corelog_base::model::{ProducerEpoch, ProducerId, TransactionalId};
@@ -40,9 +38,6 @@ async fn init_transactional(
     request: &InitProducerIdRequest,
     version: i16,
 ) -> Result<Producer, ResponseError> {
-    if !are_available(&context.image()) {
-        return Err(LEVEL_TOO_LOW.0);
-    }
     let present = present_id(request, version)?.map(|(id, epoch)| Producer { id, epoch });
     let init = |unused_id| {
         TransactionRequest::Init(InitRequest {

@@ -13,21 +13,7 @@ use corelog_controller::ControllerCommand;
 use corelog_coordinator::transaction::{
     Producer, TransactionAnswer, TransactionError, TransactionRequest,
 };
-use corelog_metadata::{ClusterLevel, MetadataImage};
 use corelog_shard::command::{Command, TransactionItem, TransactionReply};
-
-/// The error returned while the cluster level (metadata version) is too low for transactions. The code was chosen because every client treats
-/// it as fatal. With COORDINATOR_NOT_AVAILABLE, some clients would retry for a minute and others forever.
-pub const LEVEL_TOO_LOW: (ResponseError, &str) = (
-    ResponseError::TransactionalIdAuthorizationFailed,
-    "transactions need cluster level 3: upgrade all nodes, and remove cluster.level.pin",
-);
-
-/// Whether the cluster level (metadata version) allows transactions. At a lower level, a node of an older release could lead a partition
-/// and not understand its transaction markers.
-pub fn are_available(image: &MetadataImage) -> bool {
-    image.level().allows(ClusterLevel::Security)
-}
 
 /// Sends the request to the coordinator of its transactional id. It is sent during this call, not when the returned future is first polled.
 pub fn ask(
@@ -45,7 +31,6 @@ pub fn ask_each(
 ) -> impl Future<Output = Vec<TransactionReply>> + use<> {
     let image = context.image();
     let topic = image.topic(TRANSACTION_STATE_TOPIC);
-    let topic = topic.filter(|_| are_available(&image));
     let items = requests.into_iter().map(|request| {
         let partition = topic?.coordinator_partition(request.id()?.as_str());
         Some(TransactionItem { partition, request })

@@ -18,7 +18,6 @@ use corelog_base::model::{
     CoordinatorEpoch, Marker, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
-use corelog_metadata::ClusterLevel;
 use corelog_shard::command::{Command, MarkerItem, MarkerSender};
 
 pub fn dispatch(
@@ -62,7 +61,7 @@ fn questions(
 ) -> Questions<MarkerItem> {
     let (mut questions, mut tracked) = (Questions::default(), tracked.iter());
     for asked in &request.markers {
-        let marker = marker_of(context, asked);
+        let marker = marker_of(asked);
         for topic in &asked.topics {
             let found = context.topic(&topic.name);
             for index in &topic.partition_indexes {
@@ -85,11 +84,7 @@ fn questions(
     questions
 }
 
-fn marker_of(context: &ApiContext, asked: &WritableTxnMarker) -> Result<Marker, ResponseError> {
-    let level = context.shard.newest_image().level();
-    if !level.allows(ClusterLevel::Security) {
-        return Err(ResponseError::UnsupportedForMessageFormat);
-    }
+fn marker_of(asked: &WritableTxnMarker) -> Result<Marker, ResponseError> {
     if asked.producer_id.0 < 0 || asked.producer_epoch < 0 {
         return Err(ResponseError::InvalidRequest);
     }

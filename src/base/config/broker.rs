@@ -438,7 +438,7 @@ fn cluster_config(
         session_timeout_ms: values.number("broker.session.timeout.ms")?,
         election_timeout_ms: values.number("controller.quorum.election.timeout.ms")?,
         level_pin: values.optional_number("cluster.level.pin")?,
-        announces_levels: true,
+        imitated_levels: None,
     };
     cluster.checked(node)
 }

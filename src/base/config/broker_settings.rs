@@ -1,7 +1,7 @@
 //! The definitions of the general broker configs. TLS, SASL and other areas have their own files, and `broker_table` joins all definitions.
 
 use super::check::{Check, check_idle_time, check_rate};
-use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
+use super::cluster::{ProcessRoles, check_level_pin, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
 use super::cores::{self, SHARD_COUNT};
 use super::listener;
@@ -46,9 +46,9 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .ms()
         .doc("Time without a heartbeat after which the controller fences a broker. Kafka's default \
              is 9000."),
-    Setting::int("cluster.level.pin", "").unset().check(Check::Between(1, i16::MAX as i64)).doc(
+    Setting::int("cluster.level.pin", "").unset().check(Check::Form(check_level_pin)).doc(
         "The cluster level does not rise above this level by itself, so that an upgrade can be rolled back. A pin on one node holds \
-         the whole cluster. If unset, the level rises once all nodes support it. Kafka has no such config.",
+         the whole cluster. If unset, the level rises once all nodes support it. The lowest pin is 9. Kafka has no such config.",
     ),
     Setting::int("compression.gzip.level", "-1")
         .check(GZIP_LEVELS)
@@ -177,7 +177,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         "The size of each shard's ack buffer in each log directory, a file in the page cache from which small batches are acknowledged. Below 262144, or without \
          a journal, every batch is written to disk before it is acknowledged. Unset: 16 MiB for all shards of a directory and at least 1.5 MiB for \
          each, within the journal's size, 1/64 of the memory and the kernel's limit for dirty pages; 0 on copy-on-write and network file \
-         systems, and with a cluster.level.pin below 6. Kafka has no such config.",
+         systems. Kafka has no such config.",
     ),
     Setting::long("log.cleaner.backoff.ms", "15000")
         .at_least(1)

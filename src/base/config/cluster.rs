@@ -1,12 +1,16 @@
 //! The configs that define a node's role in the cluster and how it reaches the other nodes.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use super::check::parse_list;
 use super::error::ConfigError;
 use super::listener::HostPort;
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
+
+/// The number of the oldest cluster level at which this release runs.
+pub const OLDEST_CLUSTER_LEVEL: u16 = 9;
 
 /// The peer connection limit of a node that has no quorum or peer listener configured. It is enough for the first few nodes to join it.
 const PEER_CONNECTIONS_OF_SINGLE_NODE: usize = 8;
@@ -56,9 +60,20 @@ pub struct ClusterConfig {
     pub session_timeout_ms: u64,
     pub election_timeout_ms: u64,
     pub level_pin: Option<u16>,
-    /// Whether the node announces which cluster levels (metadata versions) it supports. Always true, except where the simulation tests imitate
-    /// a node of release 0.1.1.
-    pub announces_levels: bool,
+    /// The cluster levels of an earlier release that the node imitates. Only the simulation sets it.
+    pub imitated_levels: Option<RangeInclusive<u16>>,
+}
+
+pub(super) fn check_level_pin(raw: &str) -> Result<(), String> {
+    let pin = raw.parse::<i16>().ok();
+    if pin.is_some_and(|pin| pin >= OLDEST_CLUSTER_LEVEL as i16) {
+        return Ok(());
+    }
+    Err(format!(
+        "this release runs only at cluster levels from {OLDEST_CLUSTER_LEVEL} on. Remove the pin, \
+         or set it to {OLDEST_CLUSTER_LEVEL}. A cluster at a lower level upgrades by a full stop, \
+         or one node at a time to 0.5.0 first"
+    ))
 }
 
 impl ClusterConfig {

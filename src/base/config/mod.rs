@@ -63,7 +63,7 @@ pub use alter::{AlterOperation, Alteration, check_topic_overrides};
 pub use alter::{ResourceKind, alter_resource};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_table::BROKER_SETTINGS;
-pub use cluster::{ClusterConfig, ProcessRoles};
+pub use cluster::{ClusterConfig, OLDEST_CLUSTER_LEVEL, ProcessRoles};
 pub use connection_limits::ListenerLimits;
 pub use cores::{Cores, SHARD_COUNT};
 pub use describe::DescribedSetting;

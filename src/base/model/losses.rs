@@ -13,7 +13,7 @@ pub const LOST_BATCHES_MAX: usize = 512;
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Losses {
-    /// When recovery last found damage. Only release 0.4.0 compares this time with a transaction's.
+    /// When recovery last found damage.
     pub damaged_at: Option<TimestampMs>,
     pub tails: Vec<LostTail>,
     /// Transactions that began before this version of the metadata may have lost batches.

@@ -1,4 +1,5 @@
-//! The shard that owns a partition below cluster level 9. From that level on, the metadata image has the owners.
+//! The shard of a partition for which the metadata image names none. Old data and the tables that
+//! derive from it depend on this rule.
 
 use super::{ShardId, TopicPartition};
 

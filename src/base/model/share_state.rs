@@ -24,7 +24,7 @@ pub struct ShareSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StateRun {
     pub offset_count: u16,
-    /// From cluster level 9 on, the two highest bits mark an archiving record. See `Self::archiving`.
+    /// The two highest bits mark an archiving record. See `Self::archiving`.
     pub delivery_count: u8,
     /// Whether the group is done with the offsets: their records were accepted or given up, or do not exist. An archiving record is not finished.
     pub is_finished: bool,

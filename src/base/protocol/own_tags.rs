@@ -64,7 +64,7 @@ pub const UNKNOWN_LOGS: i32 = 10_022;
 pub const AUTHORIZER_MISMATCH: i32 = 10_023;
 
 /// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
-/// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Releases from before cluster level (metadata version) 5 ignore the field.
+/// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE.
 pub const EXPECTED_LOG_END: i32 = 10_030;
 
 /// A field of each topic in a Produce request of `corelog mirror`: the topic's `corelog.mirror`

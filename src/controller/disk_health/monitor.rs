@@ -14,7 +14,7 @@ use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::health::NodeFault;
-use corelog_metadata::{BrokerFault, ClusterLevel, Nodes};
+use corelog_metadata::{BrokerFault, Nodes};
 use corelog_peer::{DiskTrouble, Heartbeat, Identity, PeerMessage, Refusal, Snapshot};
 
 pub struct DiskMonitor {
@@ -66,11 +66,7 @@ impl DiskMonitor {
         } else if !self.hangs {
             self.stalled_directory = self.health.directory();
         }
-        // React only if the cluster level (metadata version) is high enough that all nodes report disk stalls. Otherwise a stall of all disks
-        // would look like a stall of only this one.
-        if membership.nodes().level().allows(ClusterLevel::DiskFaults)
-            && !Planted::HungDiskKeepsLeading.is_here()
-        {
+        if !Planted::HungDiskKeepsLeading.is_here() {
             self.act(stall, me.node, membership, contacts, now);
         }
         self.log(stall);

@@ -22,7 +22,7 @@ use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::balance::{self, BrokerState, Extras, Goal, Obstacle, Plan};
 use corelog_metadata::shards::owner_on;
-use corelog_metadata::{ClusterLevel, MetadataImage, Partition};
+use corelog_metadata::{MetadataImage, Partition};
 use corelog_peer::DiskReport;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -147,9 +147,6 @@ impl Healer {
         let holders = || replica_counts.keys().copied();
         self.presence.observe(image, holders(), now);
         self.offline.observe(image, now);
-        if image.level() < ClusterLevel::Reassignment {
-            return Err(HealingState::Stopped(Stop::LevelTooLow));
-        }
         let down: Vec<_> = holders()
             .filter(|node| self.presence.is(*node, Status::Down))
             .collect();

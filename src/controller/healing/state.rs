@@ -21,7 +21,6 @@ pub enum HealingState {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    LevelTooLow,
     TooManyBrokersDown(usize),
     TooFewBrokers,
     DiskFull,
@@ -31,13 +30,12 @@ pub enum Stop {
 
 impl HealingState {
     /// The values of the metric's `state` label.
-    pub const NAMES: [&str; 11] = [
+    pub const NAMES: [&str; 10] = [
         "off",
         "idle",
         "waiting",
         "repairing",
         "spreading",
-        "stopped_level_too_low",
         "stopped_too_many_brokers_down",
         "stopped_too_few_brokers",
         "stopped_disk_full",
@@ -52,12 +50,11 @@ impl HealingState {
             Self::Waiting(_) => 2,
             Self::Repairing(_) => 3,
             Self::Spreading(_) => 4,
-            Self::Stopped(Stop::LevelTooLow) => 5,
-            Self::Stopped(Stop::TooManyBrokersDown(_)) => 6,
-            Self::Stopped(Stop::TooFewBrokers) => 7,
-            Self::Stopped(Stop::DiskFull) => 8,
-            Self::Stopped(Stop::NoDiskReport(_)) => 9,
-            Self::Stopped(Stop::NoLeader) => 10,
+            Self::Stopped(Stop::TooManyBrokersDown(_)) => 5,
+            Self::Stopped(Stop::TooFewBrokers) => 6,
+            Self::Stopped(Stop::DiskFull) => 7,
+            Self::Stopped(Stop::NoDiskReport(_)) => 8,
+            Self::Stopped(Stop::NoLeader) => 9,
         }]
     }
 
@@ -84,9 +81,6 @@ impl HealingState {
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LevelTooLow => {
-                f.write_str("the cluster level does not allow reassignments; upgrade all nodes")
-            }
             Self::TooManyBrokersDown(count) => write!(
                 f,
                 "{count} brokers with replicas are down, which is more than self.healing.down.brokers.max; start them, or run \

@@ -186,7 +186,7 @@ fn as_only_voter(
         may_vote: true,
         role: QuorumRole::Voter,
     };
-    let level = LevelSupport::of_this_release(config.cluster.level_pin).initial_level();
+    let level = LevelSupport::of_node(&config.cluster).initial_level();
     // It is unknown how the previous run ended. Store a boot id that no machine has, so that the node assumes a reboot, and thus a power loss.
     let state = NodeState {
         lifecycle: LifecycleState::Running { boot_id: u128::MAX },

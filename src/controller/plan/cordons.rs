@@ -2,12 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::upgrade_gate::needs_level;
-use corelog_base::config::healing::{check_cordoned_dirs, cordons};
-use corelog_base::config::log_dirs::absolute_path;
-use corelog_base::config::{BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrides, is_cordoned};
+use corelog_base::config::healing::check_cordoned_dirs;
+use corelog_base::config::{BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrides};
 use corelog_base::model::NodeId;
-use corelog_metadata::{ClusterLevel, Nodes};
+use corelog_metadata::Nodes;
 
 /// Validates `cordoned.log.dirs` in `overrides`, the new dynamic configs of `node`. `config` is the local broker's config, and `node` may be
 /// another broker.
@@ -36,17 +34,7 @@ pub(super) fn check(
     {
         return Err(invalid(format!("{entry} is not an absolute path")));
     }
-    check_cordoned_dirs(overrides, &log_dirs)?;
-    // Below cluster level (metadata version) 6, reject cordoning only some directories. At those levels brokers do not report their log
-    // directories, so the controller would treat the whole broker as cordoned.
-    let is_partial = log_dirs.len() > 1
-        && is_cordoned(overrides)
-        && !(log_dirs.iter()).all(|dir| cordons(value, &absolute_path(dir)));
-    if is_partial && nodes.level() < ClusterLevel::StoreIdentity {
-        let reason = needs_level(ClusterLevel::StoreIdentity, nodes.level());
-        return Err(invalid(format!("a cordon of some directories {reason}")));
-    }
-    Ok(())
+    check_cordoned_dirs(overrides, &log_dirs)
 }
 
 #[cfg(test)]
@@ -58,7 +46,7 @@ mod tests {
 
     /// Returns the error for setting `value` on `node`. Broker 1 runs the check and has `/a` and `/b`. Broker 2 has reported `/c`, and broker 3
     /// nothing.
-    fn refusal(level: ClusterLevel, node: i32, value: &str) -> Option<String> {
+    fn refusal(node: i32, value: &str) -> Option<String> {
         let settings = [("node.id", "1"), ("log.dirs", "/a,/b")];
         let config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();
         let report = LogDirReport {
@@ -70,7 +58,6 @@ mod tests {
             ..LogDirReport::empty(NodeId(2))
         };
         let records = [
-            NodeRecord::FeatureLevelFinalized(level.number()),
             NodeRecord::BrokerRegistered(Registration::example(NodeId(2), None)),
             NodeRecord::LogDirsReported(Box::new(report)),
         ];
@@ -84,7 +71,7 @@ mod tests {
     #[test]
     fn a_cordon_names_absolute_paths_of_its_brokers_directories() {
         for (node, value) in [(1, ""), (1, "/b/"), (1, "/a, /b"), (2, "/c"), (3, "*")] {
-            assert_eq!(refusal(ClusterLevel::NEWEST, node, value), None);
+            assert_eq!(refusal(node, value), None);
         }
         for (node, value, words) in [
             (1, "/a,/c", "/c is not one of"),
@@ -92,15 +79,8 @@ mod tests {
             (2, "/a", "the broker's log directory, /c"),
             (3, "/a", "unless the request is sent to that broker"),
         ] {
-            let refusal = refusal(ClusterLevel::NEWEST, node, value).unwrap();
+            let refusal = refusal(node, value).unwrap();
             assert!(refusal.contains(words), "{refusal}");
         }
-    }
-
-    #[test]
-    fn a_cordon_of_some_directories_needs_the_level_that_has_reports() {
-        let refusal = |value| refusal(ClusterLevel::Tiering, 1, value);
-        assert_eq!(["", "*", "/a,/b"].map(refusal), [None, None, None]);
-        assert!(refusal("/a").unwrap().contains("needs cluster level 6"));
     }
 }

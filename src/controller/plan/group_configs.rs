@@ -3,20 +3,13 @@
 use super::alter_configs::overrides_after;
 use crate::command::SettingsChange;
 use corelog_base::config::{BrokerConfig, ConfigError, ResourceKind};
-use corelog_metadata::level::DEAD_LETTERS_LEVEL;
-use corelog_metadata::{ClusterLevel, GroupSettingsRecord, MetadataImage, MetadataRecord};
+use corelog_metadata::{GroupSettingsRecord, MetadataImage, MetadataRecord};
 
 /// The maximum number of groups that have configs. At the limit, setting a config on a further group fails with INVALID_CONFIG.
 const CONFIGURED_GROUPS_MAX: usize = 10_000;
 
 /// The maximum length of the id of a group that has configs. Setting a config on a group with a longer id fails with INVALID_CONFIG.
 const GROUP_ID_BYTES_MAX: usize = 512;
-
-/// The group configs that need a later cluster level than group configs as such.
-const GATED_PREFIXES: [(&str, ClusterLevel); 2] = [
-    ("share.", ClusterLevel::SHARE_GROUPS),
-    ("errors.deadletterqueue.", DEAD_LETTERS_LEVEL),
-];
 
 /// Plans the group config changes of one request.
 pub(super) struct GroupConfigPlanner<'a> {
@@ -46,18 +39,6 @@ impl<'a> GroupConfigPlanner<'a> {
         if after == before {
             return Ok(None);
         }
-        let level = self.image.level();
-        for (prefix, needed) in GATED_PREFIXES {
-            if let Some((name, value)) = after.iter().find(|(name, _)| name.starts_with(prefix))
-                && level < needed
-            {
-                return Err(ConfigError::Invalid {
-                    name: name.into(),
-                    value: value.into(),
-                    reason: super::upgrade_gate::needs_level(needed, level),
-                });
-            }
-        }
         match after.iter().next() {
             None => self.group_count -= 1,
             Some((name, value)) if stored.is_none() => {
@@ -79,10 +60,6 @@ impl<'a> GroupConfigPlanner<'a> {
     }
 
     fn admit(&mut self, group: &str) -> Result<(), String> {
-        let (level, needed) = (self.image.level(), ClusterLevel::Tiering);
-        if !level.allows(needed) {
-            return Err(super::upgrade_gate::needs_level(needed, level));
-        }
         if group.len() > GROUP_ID_BYTES_MAX {
             return Err(format!(
                 "the id of a group with configs has at most {GROUP_ID_BYTES_MAX} bytes"
@@ -101,13 +78,7 @@ impl<'a> GroupConfigPlanner<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_metadata::{ClusterId, NodeRecord};
-
-    fn image_at(level: u16) -> MetadataImage {
-        MetadataImage::new(ClusterId::from_bits(1))
-            .apply(&[NodeRecord::FeatureLevelFinalized(level).into()])
-            .unwrap()
-    }
+    use corelog_metadata::ClusterId;
 
     fn set_timeout(value: &str) -> SettingsChange {
         let name = "consumer.session.timeout.ms";
@@ -115,34 +86,9 @@ mod tests {
     }
 
     #[test]
-    fn group_configs_wait_for_cluster_level_5() {
-        let config = BrokerConfig::default();
-        let plan = |level| {
-            GroupConfigPlanner::new(&image_at(level)).plan("g", &set_timeout("50000"), &config)
-        };
-        assert!(plan(4).unwrap_err().to_string().contains("level 5"));
-        assert!(plan(5).unwrap().is_some());
-    }
-
-    #[test]
-    fn a_dead_letter_topic_waits_for_cluster_level_9() {
-        let setting = (
-            "errors.deadletterqueue.topic.name".into(),
-            Some("dlq.g".into()),
-        );
-        let (change, config) = (
-            SettingsChange::ReplaceAll(vec![setting]),
-            BrokerConfig::default(),
-        );
-        let plan = |level| GroupConfigPlanner::new(&image_at(level)).plan("g", &change, &config);
-        assert!(plan(8).unwrap_err().to_string().contains("level 9"));
-        assert!(plan(9).unwrap().is_some());
-    }
-
-    #[test]
     fn the_number_of_groups_and_the_size_of_their_entries_are_bounded() {
         let (config, change) = (BrokerConfig::default(), set_timeout(" +050000 "));
-        let empty = image_at(5);
+        let empty = MetadataImage::new(ClusterId::from_bits(1));
         let mut planner = GroupConfigPlanner::new(&empty);
         let long_id = "g".repeat(GROUP_ID_BYTES_MAX + 1);
         assert!(planner.plan(&long_id, &change, &config).is_err());

@@ -24,7 +24,6 @@ mod planner;
 mod reassign;
 mod restore_topic;
 mod security;
-mod shard_spread;
 mod upgrade_gate;
 
 pub use alter_configs::overrides_after;

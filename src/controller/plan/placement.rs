@@ -1,15 +1,11 @@
 //! Assigns the replicas of new partitions to brokers, and validates explicit assignments. `BrokerLoads` chooses the brokers.
-//! A draining broker (all its log directories are cordoned) gets no new replicas. Below cluster level 9, `shard_spread` decides which partition
-//! gets which of the chosen replica lists.
+//! A draining broker (all its log directories are cordoned) gets no new replicas.
 
-use std::collections::BTreeMap;
-
-use super::shard_spread;
 use crate::error::LayoutError;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_metadata::placement::BrokerLoads;
-use corelog_metadata::{ClusterLevel, MetadataImage, Partition, PartitionRecord};
+use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
 
 /// Whether `node` must get no new replicas, because `cordoned.log.dirs` names all of its online log directories.
 pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
@@ -19,8 +15,6 @@ pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
 pub(super) struct Placement {
     /// The replica counts of the brokers that can get new replicas. That excludes draining brokers, whose log directories are all cordoned.
     loads: BrokerLoads,
-    /// `None` from cluster level 9, where a partition's index no longer decides its shard.
-    shard_counts: Option<BTreeMap<NodeId, u16>>,
     draining: Vec<NodeId>,
     partition_count: usize,
 }
@@ -30,11 +24,8 @@ impl Placement {
         let registered = image.nodes().brokers();
         let (draining, open): (Vec<_>, Vec<_>) =
             registered.partition(|broker| is_draining(image, broker.node));
-        let shard_counts = open.iter().map(|broker| (broker.node, broker.shard_count));
         Self {
             loads: BrokerLoads::of(image, &open),
-            shard_counts: (image.level() < ClusterLevel::RisingBounds)
-                .then(|| shard_counts.collect()),
             draining: draining.iter().map(|broker| broker.node).collect(),
             partition_count: image.replica_counts().partition_count(),
         }
@@ -87,16 +78,11 @@ impl Placement {
             });
         }
         self.check_room(count)?;
-        let present = present.into_iter();
-        let present: Vec<_> = present.map(|partition| &partition.replicas[..]).collect();
-        let leaders: Vec<NodeId> = present.iter().map(|replicas| replicas[0]).collect();
-        let mut placed = self
+        let leaders = Vec::from_iter(present.into_iter().map(|partition| partition.replicas[0]));
+        let placed = self
             .loads
             .spread(&leaders, count, replication_factor as usize)
             .ok_or(LayoutError::AllFenced)?;
-        if let Some(shard_counts) = &self.shard_counts {
-            placed = shard_spread::reorder(shard_counts, &present, placed);
-        }
         placed
             .iter()
             .map(|replicas| self.assigned(replicas, replicas.len()))
@@ -147,8 +133,6 @@ mod tests {
 
     use super::*;
     use corelog_base::config::CORDONED_LOG_DIRS;
-    use corelog_base::model::placement::owner_of;
-    use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
     use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 
     /// Brokers 0 to 5 in three racks: 0 and 1 share a rack, and so on.
@@ -242,86 +226,5 @@ mod tests {
                 brokers: 6
             })
         );
-    }
-
-    /// The first `broker_count` brokers at cluster level 8, in one rack unless `has_racks`.
-    fn with_shards(broker_count: usize, shard_count: u16, has_racks: bool) -> Placement {
-        let register = |id| {
-            let rack = has_racks.then(|| format!("rack-{}", id / 2));
-            let broker = Registration {
-                shard_count,
-                ..Registration::example(NodeId(id), rack)
-            };
-            NodeRecord::BrokerRegistered(broker).into()
-        };
-        let mut records: Vec<MetadataRecord> = (0..broker_count as i32).map(register).collect();
-        records.push(NodeRecord::FeatureLevelFinalized(8).into());
-        let image = MetadataImage::new(ClusterId::from_bits(1));
-        Placement::of(&image.apply(&records).unwrap())
-    }
-
-    /// Counts the replicas on each shard of each broker, using only the first `depth` replicas of each partition. Omits shards with none.
-    fn per_shard(partitions: &[PartitionRecord], shard_count: u16, depth: usize) -> Vec<usize> {
-        let mut counts = BTreeMap::new();
-        for (index, record) in (0..).zip(partitions) {
-            let partition = TopicPartition {
-                topic: TopicId(uuid::Uuid::from_u64_pair(1, 0x5eed)),
-                partition: PartitionIndex(index),
-            };
-            for broker in &record.replicas[..depth] {
-                let shard = owner_of(partition, shard_count);
-                *counts.entry((broker, shard)).or_insert(0) += 1;
-            }
-        }
-        counts.into_values().collect()
-    }
-
-    #[test]
-    fn a_broker_leads_and_follows_on_all_its_shards_whatever_their_number() {
-        for (broker_count, has_racks) in [(3, false), (4, false), (6, false), (6, true)] {
-            for shard_count in [2, 6, 7, 15, 63] {
-                let case = format!("{broker_count} brokers, {shard_count} shards");
-                let all_shards = broker_count * usize::from(shard_count);
-                let placement = with_shards(broker_count, shard_count, has_racks);
-                let partitions = placement.spread(&[], 2 * all_shards, 3).unwrap();
-                let led = per_shard(&partitions, shard_count, 1);
-                assert_eq!(led, vec![2; all_shards], "{case}");
-                let hosted = per_shard(&partitions, shard_count, 3);
-                let is_even = hosted.iter().all(|count| (4..=8).contains(count));
-                assert!(is_even, "{case}: {hosted:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn added_partitions_are_led_on_the_shards_that_the_topic_has_left_out() {
-        let mut placement = with_shards(3, 15, false);
-        let mut partitions = placement.spread(&[], 15, 3).unwrap();
-        placement.count(&partitions);
-        let replicas = |record: &PartitionRecord| {
-            record
-                .replicas
-                .iter()
-                .copied()
-                .map(NodeId)
-                .collect::<Vec<_>>()
-        };
-        let present: Vec<_> = partitions
-            .iter()
-            .map(replicas)
-            .map(Partition::new)
-            .collect();
-        partitions.extend(placement.spread(&present, 30, 3).unwrap());
-        assert_eq!(per_shard(&partitions, 15, 1), [1; 45]);
-    }
-
-    #[test]
-    fn a_topic_with_no_more_partitions_than_shards_keeps_the_order_of_its_leaders() {
-        let partitions = with_shards(3, 15, false).spread(&[], 15, 3).unwrap();
-        let leaders: Vec<_> = partitions
-            .iter()
-            .filter_map(|record| record.leader)
-            .collect();
-        assert_eq!(leaders, [0, 1, 2].repeat(5));
     }
 }

@@ -8,7 +8,7 @@ use super::planner::Basis;
 use crate::command::Reassignment;
 use crate::error::{LayoutError, ReassignmentError};
 use corelog_base::model::{NodeId, TopicPartition};
-use corelog_metadata::{ClusterLevel, MetadataImage, MetadataRecord, Partition, Topic};
+use corelog_metadata::{MetadataImage, MetadataRecord, Partition, Topic};
 
 pub struct PlannedReassignments {
     /// One result for each reassignment, in the same order.
@@ -79,9 +79,6 @@ fn plan_one(
             return Err(ReassignmentError::UncleanCancellation);
         }
         None => before.original_replicas(),
-        Some(_) if !image.level().allows(ClusterLevel::Reassignment) => {
-            return Err(ReassignmentError::LevelTooLow(image.level()));
-        }
         Some(target) => {
             check_target(image, before, target)?;
             let (from, to) = (before.target_replicas().len(), target.len());
@@ -133,11 +130,10 @@ mod tests {
     use corelog_metadata::{ClusterId, NodeRecord, Registration};
 
     /// Brokers 1 to 3, and topic `t` on broker 1.
-    fn basis(level: ClusterLevel) -> Basis {
+    fn basis() -> Basis {
         let broker =
             |id| NodeRecord::BrokerRegistered(Registration::example(NodeId(id), None)).into();
-        let mut records = vec![NodeRecord::FeatureLevelFinalized(level.number()).into()];
-        records.extend((1..=3).map(broker));
+        let mut records = Vec::from_iter((1..=3).map(broker));
         records.push(MetadataRecord::TopicCreated {
             topic_id: 1,
             name: "t".into(),
@@ -170,7 +166,7 @@ mod tests {
             node_id: Some(id),
             settings: vec![(corelog_base::config::CORDONED_LOG_DIRS.into(), "*".into())],
         };
-        let mut basis = basis(ClusterLevel::NEWEST);
+        let mut basis = basis();
         basis.image = Arc::new(basis.image.apply(&[cordon(1), cordon(2)]).unwrap());
         let results = plan_reassignments(&basis, &[to(Some(&[2])), to(Some(&[1]))]).results;
         assert!(
@@ -185,22 +181,16 @@ mod tests {
     fn an_invalid_reassignment_is_refused_with_its_reason_and_changes_nothing() {
         let (mut other_topic, mut other_partition) = (to(Some(&[2])), to(Some(&[2])));
         (other_topic.topic, other_partition.partition) = ("u".into(), PartitionIndex(1));
-        let newest = ClusterLevel::NEWEST;
-        for (level, reassignment, reason) in [
-            (newest, other_topic, "does not exist"),
-            (newest, other_partition, "no partition 1"),
-            (newest, to(Some(&[])), "no broker"),
-            (newest, to(Some(&[9])), "not in the cluster"),
-            (newest, to(Some(&[2, 2])), "twice"),
-            (newest, to(Some(&[1, 2])), "from 1 to 2"),
-            (newest, to(None), "no reassignment"),
-            (
-                ClusterLevel::Replication,
-                to(Some(&[2])),
-                "upgrade all nodes",
-            ),
+        for (reassignment, reason) in [
+            (other_topic, "does not exist"),
+            (other_partition, "no partition 1"),
+            (to(Some(&[])), "no broker"),
+            (to(Some(&[9])), "not in the cluster"),
+            (to(Some(&[2, 2])), "twice"),
+            (to(Some(&[1, 2])), "from 1 to 2"),
+            (to(None), "no reassignment"),
         ] {
-            let planned = plan_reassignments(&basis(level), &[reassignment]);
+            let planned = plan_reassignments(&basis(), &[reassignment]);
             let error = planned.results[0].as_ref().unwrap_err().to_string();
             assert!(
                 error.contains(reason) && planned.records.is_empty(),
@@ -215,7 +205,7 @@ mod tests {
             may_replace: false,
             ..to(Some(target))
         };
-        let mut basis = basis(ClusterLevel::NEWEST);
+        let mut basis = basis();
         let started = plan_reassignments(&basis, &[careful(&[2])]);
         basis.image = Arc::new(basis.image.apply(&started.records).unwrap());
         assert!(plan_reassignments(&basis, &[careful(&[2])]).results[0].is_ok());
@@ -231,7 +221,7 @@ mod tests {
 
     #[test]
     fn reassignments_of_one_partition_apply_in_order_and_survive_a_snapshot() {
-        let basis = basis(ClusterLevel::NEWEST);
+        let basis = basis();
         let planned = plan_reassignments(&basis, &[to(Some(&[2])), to(None), to(Some(&[3]))]);
         assert!(planned.results.iter().all(Result::is_ok));
         let image = basis.image.apply(&planned.records).unwrap();

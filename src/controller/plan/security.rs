@@ -1,14 +1,12 @@
-//! Plans changes to ACLs, SCRAM credentials and client quotas. The APIs validate the values. This file enforces the cluster level (metadata
-//! version) and the limits that keep a metadata snapshot small enough to send.
+//! Plans changes to ACLs, SCRAM credentials and client quotas. The APIs validate the values. This file enforces the limits
+//! that keep a metadata snapshot small enough to send.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::command::{QuotaChange, ScramChange};
 use crate::error::SecurityChangeError;
-use corelog_metadata::{
-    Acl, AclFilter, ClusterLevel, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord,
-};
+use corelog_metadata::{Acl, AclFilter, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord};
 
 pub const ACLS_MAX: usize = 100_000;
 /// The maximum total length of the names, principals and hosts of all ACLs.
@@ -34,7 +32,7 @@ pub(super) fn create_acls(image: &MetadataImage, acls: &[Acl]) -> SecurityPlan<(
     let existing = image.acls();
     let mut added = BTreeSet::new();
     let mut text_bytes = existing.text_bytes();
-    plan_each(image, acls, |acl| {
+    plan_each(acls, |acl| {
         if existing.contains(acl) || added.contains(acl) {
             return Ok(((), Vec::new()));
         }
@@ -56,7 +54,7 @@ pub(super) fn delete_acls(
     let acls = image.acls();
     let mut removed = BTreeSet::new();
     let mut read_count = 0;
-    plan_each(image, filters, |filter| {
+    plan_each(filters, |filter| {
         check_limit("ACLs searched by one request", read_count, ACL_READS_MAX)?;
         let matching = acls.matching(filter);
         read_count += match filter.name {
@@ -78,7 +76,7 @@ pub(super) fn alter_scram_credentials(
 ) -> SecurityPlan<()> {
     let existing = image.scram_credentials();
     let mut user_count = existing.user_count();
-    plan_each(image, changes, |change| {
+    plan_each(changes, |change| {
         let (user, credentials) = (&change.user, &change.credentials);
         let mut records = Vec::new();
         if change.is_initial && image.has_had_scram_credential() {
@@ -117,7 +115,7 @@ pub(super) fn alter_client_quotas(
 ) -> SecurityPlan<()> {
     let existing = image.client_quotas();
     let mut entity_count = existing.entity_count();
-    plan_each(image, changes, |QuotaChange { entity, values }| {
+    plan_each(changes, |QuotaChange { entity, values }| {
         let sets_a_value = values.iter().any(|(_, value)| value.is_some());
         if sets_a_value && existing.values(entity).next().is_none() {
             check_limit(
@@ -140,15 +138,11 @@ pub(super) fn alter_client_quotas(
 }
 
 fn plan_each<'a, Item, T>(
-    image: &MetadataImage,
     items: &'a [Item],
     mut plan_item: impl FnMut(&'a Item) -> Result<(T, Vec<SecurityRecord>), SecurityChangeError>,
 ) -> SecurityPlan<T> {
     let mut records = Vec::new();
     let results = items.iter().map(|item| {
-        if !image.level().allows(ClusterLevel::Security) {
-            return Err(SecurityChangeError::LevelTooLow(image.level()));
-        }
         let (result, item_records) = plan_item(item)?;
         records.extend(item_records.into_iter().map(MetadataRecord::from));
         Ok(result)

@@ -77,6 +77,11 @@ impl Controller {
             return;
         }
         self.waiting_logged_at = now;
+        if self.awaits_migration() {
+            return tracing::warn!(
+                "waiting for a majority of the voters to run this release and raise the cluster level"
+            );
+        }
         if self.quorum().and_then(Quorum::leader).is_some() {
             if self.me.epoch.is_none() {
                 tracing::warn!("waiting for the controller to register this node");

@@ -70,6 +70,8 @@ pub enum Planted {
     RecordBeforeLevel,
     /// The cluster level (metadata version) is raised although a node is down.
     LevelRisesWithoutMember,
+    /// Nodes start on metadata below the oldest supported cluster level without migrating it.
+    ServedBeforeMigration,
     /// A follower truncates its log to its own high watermark before it subscribes.
     TruncateToHighWatermark,
     /// A follower skips truncation, and so keeps records that its leader does not have.
@@ -231,6 +233,7 @@ impl Planted {
         Self::SnapshotWithoutSecurity,
         Self::RecordBeforeLevel,
         Self::LevelRisesWithoutMember,
+        Self::ServedBeforeMigration,
         Self::TruncateToHighWatermark,
         Self::TruncationSkipped,
         Self::AckBeforeFollowerWrite,

@@ -248,12 +248,3 @@ fn a_report_ends_with_an_empty_report_or_with_its_broker() {
     assert_eq!(cluster.0.nodes().log_dir_reports().count(), 0);
     assert!(!report(2, Default::default(), &[]).is_due(cluster.0.nodes()));
 }
-
-#[test]
-fn a_report_needs_the_level_that_has_its_layout() {
-    let (mut cluster, report) = (Cluster::new(&[1]), report(1, Default::default(), &[]));
-    let record = report.grant(cluster.0.nodes()).unwrap();
-    assert_eq!(record.level(), ClusterLevel::StoreIdentity);
-    cluster.apply([NodeRecord::FeatureLevelFinalized(ClusterLevel::Tiering.number()).into()]);
-    assert_eq!(report.grant(cluster.0.nodes()), None);
-}

@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
 
-use crate::{ClientQuotas, ClusterLevel, QuotaEntity, QuotaName};
+use crate::{ClientQuotas, QuotaEntity, QuotaName};
 use corelog_base::model::Principal;
 
 /// The nanoseconds of work per second that 1 % of a thread provides.
@@ -86,14 +86,6 @@ impl QuotaKind {
 
     pub fn of_key(key: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.key() == key)
-    }
-
-    /// The cluster level from which every broker enforces this quota.
-    pub const fn level(self) -> ClusterLevel {
-        match self {
-            Self::Bytes(_) => ClusterLevel::Security,
-            Self::RequestTime | Self::Mutations => ClusterLevel::RisingBounds,
-        }
     }
 
     /// Finds the quota that applies, by Kafka's precedence: quotas for this user, then for the default user, then without a user. Within each

@@ -1,8 +1,8 @@
 //! Says which shard of each broker owns each of its replicas.
 //!
-//! From cluster level 9 the image has a table for each broker. The image derives the tables while it applies records, so every node knows
+//! The image has a table for each broker. The image derives the tables while it applies records, so every node knows
 //! the shards of its peers, and only a snapshot stores them. All nodes must derive the same tables: **a change to the rules in this folder
-//! needs a new cluster level**. Below level 9 there are no tables, and `placement::owner_of` computes the shard.
+//! needs a new cluster level**. Old metadata has no tables until its replay reaches level 9.
 //!
 //! | Event | Effect on the broker's table |
 //! |---|---|
@@ -49,7 +49,7 @@ impl ShardOwners {
         Self { shard_count, table }
     }
 
-    /// The owners below cluster level 9.
+    /// The owners on a broker that the image does not list yet.
     pub fn computed(shard_count: u16) -> Self {
         let table = None;
         Self { shard_count, table }
@@ -57,11 +57,6 @@ impl ShardOwners {
 
     pub fn shard_count(&self) -> u16 {
         self.shard_count
-    }
-
-    /// Whether `placement::owner_of` gives every owner, as the releases up to 0.4.0 assume.
-    pub fn are_computed(&self) -> bool {
-        self.table.is_none()
     }
 
     /// Also names a shard for a partition without a replica on the broker. That shard refuses its requests.

@@ -4,7 +4,7 @@ use super::facts::{Disk, Facts, Metadata};
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::planted::Planted;
 use corelog_metadata::lowered_bounds::{deleted_ends, has_deleted_all_before};
-use corelog_metadata::{ClusterLevel, LogEnd, Partition, RequestedChange};
+use corelog_metadata::{LogEnd, Partition, RequestedChange};
 
 /// The log start offset that a replica of a replicated partition adopts now.
 ///
@@ -23,7 +23,7 @@ pub fn start_to_adopt(facts: &Facts<'_>, metadata: Metadata<'_>) -> Option<Offse
 
 /// The deletions that a new leader applies to its log, in case its checkpoint is out of date.
 pub fn deletions_to_restore(state: &Partition) -> impl Iterator<Item = LogEnd> + use<> {
-    // Below cluster level 4, nothing else records a deletion from before the partition shrank to one replica.
+    // In metadata of 0.1.2 or earlier, nothing else records a deletion from before the partition shrank to one replica.
     let epoch = state
         .last_removal_epoch()
         .filter(|_| !state.is_replicated());
@@ -69,10 +69,8 @@ pub fn start_request(
     let start = own
         .max(Some(wanted))
         .filter(|start| *start > state.log_start);
-    // A cluster level below 4 has stored the offset without the deleted end.
-    let is_unrecorded = metadata.nodes.level() >= ClusterLevel::DiskFaults
-        && state.log_start > Offset::ZERO
-        && state.bounds.deleted_end().is_none();
+    // Releases up to 0.1.2 stored the offset without the deleted end.
+    let is_unrecorded = state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
     start
         .or(is_unrecorded.then_some(state.log_start))
         .map(RequestedChange::RaiseStart)
@@ -84,15 +82,13 @@ pub fn start_request_of_only_replica(
     start: Offset,
     epoch: LeaderEpoch,
 ) -> Option<RequestedChange> {
-    let is_due = metadata.nodes.level() >= ClusterLevel::DiskFaults
-        && metadata.state.bounds.lacks_start(start, epoch);
+    let is_due = metadata.state.bounds.lacks_start(start, epoch);
     is_due.then_some(RequestedChange::RaiseStart(start))
 }
 
 /// The leader's request once all replicas have compacted their logs up to `end`.
 pub fn compacted_end_request(metadata: Metadata<'_>, end: Offset) -> Option<RequestedChange> {
-    let is_due = metadata.nodes.level() >= ClusterLevel::DiskFaults
-        && end > metadata.state.bounds.compacted_end();
+    let is_due = end > metadata.state.bounds.compacted_end();
     is_due.then_some(RequestedChange::RaiseCompactedEnd(end))
 }
 

@@ -11,7 +11,7 @@
 //! 2. Only `removal::plan` decides to remove records. It deletes them with a proof, and sets all
 //!    others aside.
 //! 3. The log start offset and the compacted end only rise. `corelog_metadata::lowered_bounds` has
-//!    the exception for cluster levels below 9.
+//!    the exception for old metadata.
 //!
 //! `bounds` and `standing` answer the shard's smaller questions about the same metadata.
 //! `cases/` has scenarios to read, and `tests/small_states.rs` enumerates the states of three replicas.

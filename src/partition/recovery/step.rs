@@ -25,7 +25,6 @@ use super::wait::Wait;
 use super::{bounds, divergence, following};
 use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
-use corelog_metadata::lowered_bounds::may_be_lowered;
 use corelog_metadata::{
     LogEnd, Loss, Partition, RemotePointer, RequestedChange, ends_below_bounds,
     is_too_short_to_lead,
@@ -217,7 +216,7 @@ fn as_elected(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -> St
     }
     let is_election_informed = state.reported_log_end(facts.me).is_some();
     if is_too_short_to_lead(state, facts.log.end.offset) && !is_election_informed {
-        // Both have the same effect, but a controller of 0.3.0 or earlier grants only the withdrawal.
+        // Another replica that can lead is elected without a comparison of the logs.
         let request = if state.can_do_without(facts.me, metadata.nodes) {
             RequestedChange::Withdraw(Loss::Something)
         } else {
@@ -238,7 +237,7 @@ fn as_elected(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -> St
 fn skip(facts: &Facts<'_>, metadata: Metadata<'_>) -> Option<Skip> {
     let (state, end) = (metadata.state, facts.log.end);
     // A mirror copies the same records to the same offsets again, and only whole batches.
-    if may_be_lowered(metadata.nodes.level()) || is_mirror_epoch(state.leader_epoch) {
+    if is_mirror_epoch(state.leader_epoch) {
         return None;
     }
     if !state.is_replicated() || !state.has_log_start() {

@@ -16,7 +16,6 @@ use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_coordinator::group::LossReports;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_metadata::ClusterLevel;
 use corelog_partition::recovery::standing::has_writable_leader;
 
 /// How long OffsetFetch or an offset commit waits for the leaders. See `UNSTABLE_MAX` for the offsets of the silent ones.
@@ -206,10 +205,6 @@ impl LossReports for KnownLosses {
     fn high_watermark(&self, id: TopicPartition) -> Option<Offset> {
         let (epoch, offset) = *self.high_watermarks.borrow().get(&id)?;
         (self.leader_epoch(id) == Some(epoch)).then_some(offset)
-    }
-
-    fn may_tag_expire_time(&self) -> bool {
-        self.context.committed_image().level() >= ClusterLevel::RisingBounds
     }
 
     fn awaits_report(&self, id: TopicPartition) -> bool {

@@ -9,7 +9,6 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
-use corelog_metadata::ClusterLevel;
 
 /// With more damaged segments than this, the disk is probably failing. The replica then leaves the ISR, and copies its log again.
 const DAMAGED_SEGMENTS_MAX: usize = 64;
@@ -118,10 +117,9 @@ impl HostedPartition {
 
     pub fn may_repair_in_place(&self, context: &ShardContext) -> bool {
         let image = context.newest_image();
-        image.level() >= ClusterLevel::LossReports
-            && image
-                .partition(self.id())
-                .is_some_and(|state| state.is_replicated())
+        image
+            .partition(self.id())
+            .is_some_and(|state| state.is_replicated())
             && !self.is_gone()
     }
 

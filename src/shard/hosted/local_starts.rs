@@ -20,7 +20,6 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::MetadataImage;
 
 /// If a running follower has not reported its local log start offset within this time, the leader treats it like a follower that is down.
-/// Release 0.2.0 never sends that report.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

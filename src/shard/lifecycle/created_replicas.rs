@@ -7,10 +7,11 @@
 //!
 //! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |        version 1
 //!                                     | the same | the replicas whose creation has failed |    version 2, only if there are any
-//!                                     | (topic id, partition indexes) ... |                 version 3, of a shard from cluster level 9
+//!                                     | (topic id, partition indexes) ... |                 version 3, of a shard
 //! ```
 //!
-//! A shard's file of version 1 or 2 counts only for the partitions that `placement::owner_of` gives that shard.
+//! Releases up to 0.4.0 wrote a shard's file in version 1 or 2.
+//! It counts only for the partitions that `placement::owner_of` gives that shard.
 //!
 //! Listing too many replicas loses nothing: a listed replica without a directory counts as lost. So every replica may have been created if
 //! `created-replicas` is missing, as in the directory of an older release, or if any file is damaged.
@@ -68,13 +69,7 @@ type ReplicasByTopic = BTreeMap<u128, Vec<i32>>;
 /// What a shard writes to its `created-replicas.<N>` file, before the uncreated replicas are taken out.
 pub(super) struct ShardList {
     shard: ShardId,
-    content: ShardContent,
-}
-
-enum ShardContent {
-    /// The form that releases up to 0.4.0 can read.
-    Topics(TopicList),
-    Replicas(Vec<TopicPartition>),
+    replicas: Vec<TopicPartition>,
 }
 
 #[derive(Debug)]
@@ -164,34 +159,24 @@ pub fn record_at_start(
 impl ShardList {
     /// The replicas in `image` that `shard` of broker `node` owns.
     pub fn of(image: &MetadataImage, node: NodeId, owners: &ShardOwners, shard: ShardId) -> Self {
-        let content = if owners.are_computed() {
-            ShardContent::Topics(TopicList::of(image, owners.shard_count()))
-        } else {
-            let partitions = image.topics().flat_map(|topic| topic.partitions_from(0));
-            let own = partitions.filter(|(id, state)| {
-                state.replicas.contains(&node) && owners.owner_of(*id) == shard
-            });
-            ShardContent::Replicas(own.map(|(id, _)| id).collect())
-        };
-        Self { shard, content }
+        let partitions = image.topics().flat_map(|topic| topic.partitions_from(0));
+        let own = partitions
+            .filter(|(id, state)| state.replicas.contains(&node) && owners.owner_of(*id) == shard);
+        let replicas = own.map(|(id, _)| id).collect();
+        Self { shard, replicas }
     }
 
     /// Writes the shard's file, and syncs it. Does blocking I/O.
     pub fn write(self, home: &Path, uncreated: BTreeSet<TopicPartition>) -> Result<(), FileError> {
         let path = shard_path(home, self.shard);
-        match self.content {
-            ShardContent::Topics(list) => list.without(uncreated).write(&path),
-            ShardContent::Replicas(replicas) => {
-                let mut by_topic = ReplicasByTopic::new();
-                for id in replicas.iter().filter(|id| !uncreated.contains(id)) {
-                    by_topic
-                        .entry(key(id.topic))
-                        .or_default()
-                        .push(id.partition.0);
-                }
-                replace(&path, &FRAME_OF_REPLICAS.wrap(&archive::encode(&by_topic)))
-            }
+        let mut by_topic = ReplicasByTopic::new();
+        for id in self.replicas.iter().filter(|id| !uncreated.contains(id)) {
+            by_topic
+                .entry(key(id.topic))
+                .or_default()
+                .push(id.partition.0);
         }
+        replace(&path, &FRAME_OF_REPLICAS.wrap(&archive::encode(&by_topic)))
     }
 }
 
@@ -304,15 +289,16 @@ mod tests {
         (0..6).filter(|&at| created.may_include(id(at))).collect()
     }
 
-    /// Simulates a startup with two partitions. The topic then grows to five, and only shard 0 of 2 has recorded that.
+    /// Simulates a startup with two partitions. The topic then grows to five, and only shard 0 of 2 has recorded that,
+    /// in the form of release 0.4.0.
     fn half_created(log_dir: &Path) {
         record_at_start(log_dir, &image(2), 2, BTreeSet::new()).unwrap();
-        let list = ShardList::of(&image(5), NodeId(1), &ShardOwners::computed(2), ShardId(0));
-        list.write(log_dir, BTreeSet::new()).unwrap();
+        let list = TopicList::of(&image(5), 2);
+        list.write(&shard_path(log_dir, ShardId(0))).unwrap();
     }
 
     #[test]
-    fn from_level_9_a_shard_lists_the_replicas_that_the_image_gives_it() {
+    fn a_shard_lists_the_replicas_that_the_image_gives_it() {
         let dir = tempfile::tempdir().unwrap();
         let broker = Registration {
             shard_count: 2,

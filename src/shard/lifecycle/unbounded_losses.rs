@@ -17,7 +17,7 @@ use crate::log_dirs::LogDirs;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, dir, fs, parallel};
-use corelog_metadata::{ClusterLevel, Loss, MetadataImage};
+use corelog_metadata::{Loss, MetadataImage};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_writer::log_dir::LogDir;
 
@@ -35,10 +35,6 @@ pub fn hold_at_start(
     node: NodeId,
     created: &CreatedReplicas,
 ) -> Result<Vec<(TopicPartition, Loss)>, FileError> {
-    // Below this level, the controller cannot be told of an offline replica, nor end its wait.
-    if image.nodes().level() < ClusterLevel::StoreIdentity {
-        return Ok(Vec::new());
-    }
     let (mut replicas, mut has_new_marks) = (Vec::new(), false);
     for topic in image.topics().filter(|topic| !is_copying_mirror(topic)) {
         for (id, state) in topic.partitions_from(0) {

@@ -21,7 +21,6 @@ use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_io::work_meter::spawn_metered;
-use corelog_metadata::lowered_bounds;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 
@@ -183,13 +182,6 @@ impl Lookups {
             .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
-            OffsetAt::Earliest | OffsetAt::EarliestLocal
-                if !is_debugging
-                    && lowered_bounds::may_be_lowered(self.context.newest_image().level())
-                    && self.log_start(partition) > partition.replica().log().end().offset =>
-            {
-                return Err(PartitionError::OffsetNotAvailable.into());
-            }
             // The first records may exist only on a replica that is down. Skip them, so that a new consumer does not wait for that replica.
             OffsetAt::Earliest if partition.is_prefix_unavailable(&self.context) => {
                 Some(without_time(partition.evicted_end()))

@@ -1,7 +1,7 @@
 //! Kafka's `RackAwareReplicaSelector` (KIP-392), for a consumer in another rack than the leader.
 
 use corelog_base::model::{NodeId, Offset};
-use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_metadata::MetadataImage;
 use corelog_partition::followers::Followers;
 
 /// The most caught-up follower that is in the rack of the broker `rack_of` and can serve `offset`. `None` if the leader must serve it.
@@ -11,10 +11,6 @@ pub fn preferred_replica(
     rack_of: NodeId,
     offset: Offset,
 ) -> Option<NodeId> {
-    // Below this cluster level (metadata version), a follower may run an older release that would send the consumer straight back.
-    if !image.level().allows(ClusterLevel::Reassignment) {
-        return None;
-    }
     let rack = |node| image.nodes().broker(node)?.rack.as_deref();
     let client_rack = rack(rack_of)?;
     followers

@@ -1,6 +1,5 @@
 use corelog_base::model::NodeId;
-use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
-use corelog_metadata::{MetadataRecord, Partition};
+use corelog_metadata::Partition;
 
 use super::*;
 use crate::test_shard::file_count;
@@ -87,27 +86,6 @@ fn a_batch_whose_ack_fails_at_an_election_is_synced_before_the_next_ack() {
         assert!(matches!(failed.await, Err(PartitionError::NotLeader)));
         let offset = log.send((1, 0), 8).await.unwrap();
         assert!(is_synced(&log, offset - 1));
-    });
-}
-
-#[test]
-fn no_sync_is_deferred_until_every_coordinator_has_confirmed_the_cluster_level() {
-    TestShard::run(async |shard| {
-        let log = Fixture::new(shard, Classic, CONFIGS).await;
-        let silent = Partition::new(vec![NodeId(2)]);
-        log.shard
-            .apply(MetadataRecord::TopicCreated {
-                topic_id: 7,
-                name: TRANSACTION_STATE_TOPIC.into(),
-                partitions: vec![(&silent).into()],
-                settings: Vec::new(),
-            })
-            .await;
-        assert!(syncs_when_busy(&log, 1).await);
-        log.shard
-            .apply(MetadataRecord::TopicDeleted { topic_id: 7 })
-            .await;
-        assert!(!syncs_when_busy(&log, 2).await);
     });
 }
 

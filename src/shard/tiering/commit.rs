@@ -7,7 +7,7 @@ use futures_lite::future::zip;
 
 use crate::tiering::attempt::{Attempt, UploadError};
 use crate::tiering::garbage::{Garbage, objects_of};
-use crate::tiering::manifests::{ManifestLoader, has_mirrors, is_lost};
+use crate::tiering::manifests::{ManifestLoader, is_lost};
 use crate::tiering::segment_upload::Uploaded;
 use corelog_base::metrics::Counter;
 use corelog_controller::ControllerCommand;
@@ -107,9 +107,6 @@ async fn write_manifest(attempt: &Attempt, manifest: &Manifest) -> Result<(), Up
             .await
     };
     let original = write(Object::Manifest(manifest.id));
-    if !has_mirrors(&attempt.access) {
-        return original.await;
-    }
     let (original, mirror) = zip(original, write(Object::Mirror(manifest.id))).await;
     original.and(mirror)
 }
@@ -125,9 +122,7 @@ async fn trimmed(
     let (mut manifest, mut garbage) = (Manifest::new(id, topic.clone(), start), Garbage::default());
     if let Some(mut previous) = previous {
         garbage.objects.push(Object::Manifest(previous.id));
-        garbage
-            .objects
-            .extend(has_mirrors(&attempt.access).then_some(Object::Mirror(previous.id)));
+        garbage.objects.push(Object::Mirror(previous.id));
         garbage.dropped = previous
             .drop_below(start, async |entry| loader.page(entry).await)
             .await?;

@@ -9,7 +9,7 @@ use crate::remote::recovery::{Loaded, Loss, Recovery, is_needed};
 use crate::tiering::store_access::StoreAccess;
 use corelog_base::metrics::Counter;
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, RemotePointer};
+use corelog_metadata::RemotePointer;
 use corelog_tiering::identity::Broker;
 use corelog_tiering::{
     Failure, Location, Manifest, Object, Page, PageEntry, SegmentEntry, SegmentIndex, StoreError,
@@ -41,25 +41,23 @@ impl<'a> ManifestLoader<'a> {
     /// Loads the manifest. Also writes its mirror (backup copy) if that is lost, or if an earlier release committed the manifest without one.
     pub async fn mirrored_manifest(&self, pointer: RemotePointer) -> Result<Manifest, StoreError> {
         let manifest = self.manifest(pointer).await?;
-        if has_mirrors(self.access) {
-            self.count(Counter::RemoteDownloadRequests);
-            let mirror = self
-                .access
-                .store
-                .read_committed_manifest(self.location, Object::Mirror(manifest.id), pointer)
-                .await;
-            // Only log a failed mirror write, because a full store must still be swept for unreferenced objects.
-            if mirror.is_err_and(|error| error.is_lost())
-                && let Err(error) = self
-                    .write(
-                        &Derived::Manifest(pointer),
-                        Object::Mirror(manifest.id),
-                        manifest.encode(),
-                    )
-                    .await
-            {
-                tracing::warn!(%error, "cannot write the mirror of a manifest; the next sweep tries again");
-            }
+        self.count(Counter::RemoteDownloadRequests);
+        let mirror = self
+            .access
+            .store
+            .read_committed_manifest(self.location, Object::Mirror(manifest.id), pointer)
+            .await;
+        // Only log a failed mirror write, because a full store must still be swept for unreferenced objects.
+        if mirror.is_err_and(|error| error.is_lost())
+            && let Err(error) = self
+                .write(
+                    &Derived::Manifest(pointer),
+                    Object::Mirror(manifest.id),
+                    manifest.encode(),
+                )
+                .await
+        {
+            tracing::warn!(%error, "cannot write the mirror of a manifest; the next sweep tries again");
         }
         Ok(manifest)
     }
@@ -143,11 +141,6 @@ pub async fn run_repairs(access: Rc<StoreAccess>) {
             }
         }
     }
-}
-
-/// Whether each manifest gets a mirror (backup copy). That needs all brokers upgraded, because an earlier release would never delete a mirror.
-pub fn has_mirrors(access: &StoreAccess) -> bool {
-    access.context.newest_image().level() >= ClusterLevel::StoreIdentity
 }
 
 /// Whether the object is missing or damaged, so that no retry can read it.

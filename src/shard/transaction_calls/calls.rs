@@ -17,7 +17,6 @@ use corelog_base::model::{NodeId, Offset, TopicPartition, TransactionFlow};
 use corelog_coordinator::group::{GroupId, ShareOffset};
 use corelog_io::executor;
 use corelog_io::oneshot::OneshotReceiver;
-use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::{RepairPiece, RepairRead, Request, Response, ShareState};
 use corelog_peer::transaction_message::{Verification, Verify};
 
@@ -78,15 +77,7 @@ impl TransactionCalls {
     ) -> Sent {
         let Routes { context, local, .. } = &*self.0;
         if to.node != context.me() {
-            let is_allowed = context
-                .newest_image()
-                .level()
-                .allows(ClusterLevel::Security);
-            return if is_allowed {
-                Sent::Remote(self.push(to, partition, request))
-            } else {
-                Sent::Failed
-            };
+            return Sent::Remote(self.push(to, partition, request));
         }
         // Do not use `to.shard`: it comes from the broker's registration, which may predate a restart with a different shard count.
         let shard = context.router().owner_of(partition);
@@ -134,7 +125,7 @@ impl TransactionCalls {
         }
     }
 
-    /// Asks the replica on `node` for batches. Needs `ClusterLevel::LossReports`.
+    /// Asks the replica on `node` for batches.
     pub async fn read_for_repair(&self, node: NodeId, read: RepairRead) -> RepairPiece {
         let (id, image) = (read.partition, self.context().newest_image());
         let Some(to) = Destination::on(node, id, &image).filter(|_| image.nodes().serves(node))

@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use futures_lite::FutureExt;
 
-use crate::context::ShardContext;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transaction_calls::link::Destination;
-use corelog_base::model::internal_topic::{TRANSACTION_STATE_TOPIC, is_internal};
+use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, ProducerId, TopicPartition};
 use corelog_coordinator::transaction::OngoingTransaction;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::{CommitSync, PartitionToSync, Request, Response, SyncOutcome};
 use corelog_peer::transaction_message::PARTITIONS_PER_REQUEST_MAX;
 
@@ -32,47 +30,7 @@ pub fn isr_hash(isr: &[NodeId]) -> u64 {
     })
 }
 
-/// Whether the coordinators on all shards of this broker know that replicas may defer their syncs.
-pub fn knows_of_commit_syncs(context: &ShardContext) -> bool {
-    context.committed_image().level() >= ClusterLevel::LossReports
-}
-
 impl TransactionCalls {
-    /// Asks each broker with a coordinator whether it [`knows_of_commit_syncs`], with a request that
-    /// has no partitions. Later coordinators know too, because their election follows the level.
-    pub async fn do_coordinators_sync_commits(&self) -> bool {
-        let image = self.context().newest_image();
-        let partitions = image
-            .topic(TRANSACTION_STATE_TOPIC)
-            .into_iter()
-            .flat_map(|topic| topic.partitions_from(0));
-        let mut brokers: BTreeMap<_, _> = partitions
-            .filter_map(|(id, state)| Some((state.leader?, id)))
-            .collect();
-        brokers.remove(&self.context().me());
-        for (node, id) in brokers {
-            let Some(to) = Destination::on(node, id, &image) else {
-                return false;
-            };
-            let empty = CommitSync {
-                producer_id: ProducerId::NONE.0,
-                started_in: image.version(),
-                partitions: Vec::new(),
-            };
-            let sent = self
-                .send(to, id, Request::CommitSync(Box::new(empty)))
-                .await;
-            if !matches!(
-                sent.response().await,
-                Some(Response::CommitSync(SyncOutcome::Synced))
-            ) {
-                return false;
-            }
-        }
-        knows_of_commit_syncs(self.context())
-    }
-
-    /// Needs `ClusterLevel::LossReports`.
     pub async fn sync_for_commit(
         &self,
         producer: ProducerId,

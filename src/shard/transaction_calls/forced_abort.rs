@@ -34,7 +34,7 @@ impl TransactionCalls {
     }
 
     async fn ask_all_to_abort(&self, item: MarkerItem) -> Result<bool, PartitionError> {
-        let mut unfinished = self.askable_coordinators();
+        let mut unfinished = self.coordinator_partitions();
         let mut is_aborted = false;
         while !unfinished.is_empty() {
             for coordinator in std::mem::take(&mut unfinished) {
@@ -65,7 +65,7 @@ impl TransactionCalls {
         Ok(is_aborted)
     }
 
-    fn askable_coordinators(&self) -> Vec<TopicPartition> {
+    fn coordinator_partitions(&self) -> Vec<TopicPartition> {
         let image = self.context().newest_image();
         let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) else {
             return Vec::new();
@@ -74,6 +74,6 @@ impl TransactionCalls {
             topic: topic.id,
             partition: PartitionIndex(index as i32),
         });
-        ids.filter(|id| self.may_ask_leader(*id)).collect()
+        ids.collect()
     }
 }

@@ -11,7 +11,6 @@ use crate::transaction_calls::local::LocalShards;
 use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::event::Signal;
 use corelog_io::{archive, executor};
-use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::{AppendOutcome, Request, Requests, Response, Responses};
 use corelog_peer::transaction_message::{RequestNumber, take_message};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
@@ -88,7 +87,7 @@ impl TransactionServer {
         let mut newest = self.newest.borrow_mut();
         let newest = newest.entry((broker.node, from_shard)).or_insert(this);
         *newest = this.max(*newest);
-        *newest == this && image.level().allows(ClusterLevel::Security)
+        *newest == this
     }
 }
 

@@ -19,7 +19,6 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::hosted::token::{AppendReceipt, AppendToken};
 use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
-use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::checker::Checker;
 use crate::write::producer_memory::{self, ProducerMemory};
 use crate::write::transaction_sync::{self, SyncChoice};
@@ -69,7 +68,6 @@ impl Intake {
         continuing: &Rc<ContinuingProducers>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
-        calls: &TransactionCalls,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
@@ -80,7 +78,7 @@ impl Intake {
             producer_memory: ProducerMemory::new(context, table),
             verifications: transactions::Verifications::default(),
             held: held::HeldBatches::default(),
-            transaction_sync: SyncChoice::new(context, calls),
+            transaction_sync: SyncChoice::new(context),
         })
     }
 

@@ -1,15 +1,12 @@
 //! A replica's part in making a transaction durable: whether its batches may wait for the commit, and their sync at the commit.
 
-use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::table::PartitionTable;
-use crate::transaction_calls::calls::TransactionCalls;
-use crate::transaction_calls::commit_sync::{COMMIT_SYNC_TIMEOUT, isr_hash, knows_of_commit_syncs};
+use crate::transaction_calls::commit_sync::{COMMIT_SYNC_TIMEOUT, isr_hash};
 use corelog_base::config::transaction_defer_bytes_per_s;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
@@ -22,51 +19,18 @@ use corelog_metadata::ClusterLevel;
 use corelog_partition::replica::{ProducerRefusal, TransactionSync};
 use corelog_peer::shard_call::{CommitSync, PartitionToSync, SyncOutcome};
 
-/// The pause before the coordinators are asked again whether they know the cluster level.
-const LEVEL_RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Whether all coordinators ask for a sync at each commit. One that has not learnt of an upgrade
-/// does not, and relies on the sync of each batch.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Coordinators {
-    Unconfirmed,
-    BeingAsked,
-    Confirmed,
-}
-
 pub(super) struct SyncChoice {
     is_enabled: bool,
     defer_bytes_per_s: Option<u64>,
-    calls: TransactionCalls,
-    coordinators: Rc<Cell<Coordinators>>,
 }
 
 impl SyncChoice {
-    pub fn new(context: &ShardContext, calls: &TransactionCalls) -> Self {
+    pub fn new(context: &ShardContext) -> Self {
         let config = &context.config();
         Self {
             is_enabled: config.syncs_transactions(),
             defer_bytes_per_s: transaction_defer_bytes_per_s(config),
-            calls: calls.clone(),
-            coordinators: Rc::new(Cell::new(Coordinators::Unconfirmed)),
         }
-    }
-
-    /// Starts to ask the coordinators if necessary. Returns whether they have all confirmed.
-    fn confirm_coordinators(&self) -> bool {
-        if self.coordinators.get() == Coordinators::Unconfirmed {
-            self.coordinators.set(Coordinators::BeingAsked);
-            let (calls, coordinators) = (self.calls.clone(), self.coordinators.clone());
-            executor::spawn_local(async move {
-                if calls.do_coordinators_sync_commits().await {
-                    return coordinators.set(Coordinators::Confirmed);
-                }
-                executor::sleep(LEVEL_RETRY_PAUSE).await;
-                coordinators.set(Coordinators::Unconfirmed);
-            })
-            .detach();
-        }
-        self.coordinators.get() == Coordinators::Confirmed
     }
 
     /// Call this before each append that has transactional batches or markers among its `headers`.
@@ -96,7 +60,6 @@ impl SyncChoice {
             && !partition.replica().is_only_replica()
             && let Some(rate) = self.defer_bytes_per_s
             && partition.count_transactional(headers, rate, now)
-            && self.confirm_coordinators()
         {
             TransactionSync::AtCommit
         } else {
@@ -133,14 +96,12 @@ pub(super) fn explain_gap(
 }
 
 /// A producer commits only after its batches are acknowledged, so every in-sync replica has them already, and the request needs no offsets.
+/// A request without partitions succeeds: with it, 0.5.0 asks whether this broker syncs at commits.
 pub async fn sync_for_commit(
     request: CommitSync,
     table: &PartitionTable,
     context: &ShardContext,
 ) -> SyncOutcome {
-    if request.partitions.is_empty() && !knows_of_commit_syncs(context) {
-        return SyncOutcome::Retry;
-    }
     let producer = ProducerId(request.producer_id);
     let mut started = Vec::with_capacity(request.partitions.len());
     for asked in request.partitions {

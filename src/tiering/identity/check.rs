@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
+use corelog_metadata::MetadataImage;
 use corelog_metadata::store_identity::Marker;
-use corelog_metadata::{ClusterLevel, MetadataImage};
 
 use super::Broker;
 use super::audit::{self, Holding};
@@ -182,10 +182,6 @@ impl IdentityCheck {
         }
         let has_objects = audited?;
         self.is_audited = proof.is_some();
-        if image.level() < ClusterLevel::StoreIdentity {
-            *verified = Some(Access::Delete);
-            return Ok(());
-        }
         let Some((identity, proof)) = identity.zip(proof) else {
             let vote = self.vote(&image, &markers).await;
             // If the vote cannot be written, allow deletions: a store that is full at the upgrade accepts no vote until something is deleted.
@@ -317,14 +313,12 @@ impl IdentityCheck {
         for partition in audit::candidates(&image) {
             audit::delete_unaccounted(&store, broker, partition).await?;
         }
-        if image.level() >= ClusterLevel::StoreIdentity {
-            let vote = self.own_vote(&image)?;
-            markers::write(&store, cluster, vote).await?;
-            self.claimant.start_over();
-            self.claimant
-                .claim(broker, &broker.image(), vote, &markers)
-                .await?;
-        }
+        let vote = self.own_vote(&image)?;
+        markers::write(&store, cluster, vote).await?;
+        self.claimant.start_over();
+        self.claimant
+            .claim(broker, &broker.image(), vote, &markers)
+            .await?;
         for claim in markers.claims() {
             store
                 .delete(&markers::key_of(cluster, Marker::Claim(claim)))

@@ -11,8 +11,7 @@ use corelog_base::model::{
 use corelog_io::clock::Clock;
 use corelog_metadata::health::{StoreFault, StoreFaultKind};
 use corelog_metadata::{
-    ClusterId, ClusterLevel, MetadataRecord, NodeRecord, Partition, Registration, RemotePointer,
-    RemoteRecord,
+    ClusterId, MetadataRecord, NodeRecord, Partition, Registration, RemotePointer, RemoteRecord,
 };
 
 use super::*;
@@ -59,13 +58,12 @@ struct Node {
 }
 
 impl Cluster {
-    fn at_level(level: ClusterLevel) -> Rc<Self> {
+    fn new() -> Rc<Self> {
         let cluster = Rc::new(Self {
             image: RefCell::new(MetadataImage::new(ClusterId::from_bits(1)).into()),
             clock: Clock::manual(TimestampMs(0)),
             token: RefCell::default(),
         });
-        cluster.apply(NodeRecord::FeatureLevelFinalized(level.number()));
         cluster.apply(MetadataRecord::TopicCreated {
             topic_id: 7,
             name: "t".into(),
@@ -177,8 +175,8 @@ fn settle<const N: usize>(mut nodes: [Node; N]) -> [Node; N] {
 }
 
 /// A single broker that has made a commit.
-fn running(level: ClusterLevel) -> (Rc<Cluster>, SimulatedStore, Node) {
-    let (cluster, store) = (Cluster::at_level(level), SimulatedStore::new(1));
+fn running() -> (Rc<Cluster>, SimulatedStore, Node) {
+    let (cluster, store) = (Cluster::new(), SimulatedStore::new(1));
     let started = settle([cluster.start(1, &store)]);
     cluster.commit(&store);
     let [node] = settle(started);
@@ -188,10 +186,7 @@ fn running(level: ClusterLevel) -> (Rc<Cluster>, SimulatedStore, Node) {
 
 #[test]
 fn the_first_store_is_the_one_that_most_brokers_see() {
-    let (cluster, [own, shared]) = (
-        Cluster::at_level(ClusterLevel::NEWEST),
-        [1, 2].map(SimulatedStore::new),
-    );
+    let (cluster, [own, shared]) = (Cluster::new(), [1, 2].map(SimulatedStore::new));
     let [alone, second, third] = settle([
         cluster.start(1, &own),
         cluster.start(2, &shared),
@@ -207,7 +202,7 @@ fn the_first_store_is_the_one_that_most_brokers_see() {
 
 #[test]
 fn another_store_is_refused_until_nothing_is_stored_or_owed() {
-    let ((cluster, ..), other) = (running(ClusterLevel::NEWEST), SimulatedStore::new(2));
+    let ((cluster, ..), other) = (running(), SimulatedStore::new(2));
     let (topic, below_sequence) = (PARTITION.topic, 9);
     let mut nodes = settle([cluster.start(1, &other)]);
     for record in [
@@ -229,7 +224,7 @@ fn another_store_is_refused_until_nothing_is_stored_or_owed() {
 
 #[test]
 fn lost_claims_are_replaced_if_the_store_has_every_manifest() {
-    let (_, store, node) = running(ClusterLevel::NEWEST);
+    let (_, store, node) = running();
     for key in store.keys().iter().filter(|key| key.parse().is_none()) {
         store.replace(key, None);
     }
@@ -238,34 +233,33 @@ fn lost_claims_are_replaced_if_the_store_has_every_manifest() {
 
 #[test]
 fn an_earlier_snapshot_changes_nothing_until_it_takes_the_store_over() {
-    for level in [ClusterLevel::Tiering, ClusterLevel::NEWEST] {
-        let (cluster, store, original) = running(level);
-        let snapshot = cluster.snapshot();
-        (0..2).for_each(|_| cluster.commit(&store));
-        let [original] = settle([original]);
-        let keys = store.keys();
-        let [original, copy] = settle([original, snapshot.start_at(1, &store, 2, 1)]);
-        assert!(original.is_owner() && copy.expect_read_only());
-        assert_eq!(store.keys(), keys);
-        copy.ask_for_takeover();
-        let [copy] = settle([copy]);
-        assert!(keys.iter().all(|key| store.object(key).is_none()));
-        if level == ClusterLevel::NEWEST {
-            let [original, copy] = settle([original, copy]);
-            assert!(original.expect_read_only() && copy.is_owner());
-        }
-    }
+    let (cluster, store, original) = running();
+    let snapshot = cluster.snapshot();
+    (0..2).for_each(|_| cluster.commit(&store));
+    let [original] = settle([original]);
+    let keys = store.keys();
+    let [original, copy] = settle([original, snapshot.start_at(1, &store, 2, 1)]);
+    assert!(original.is_owner() && copy.expect_read_only());
+    assert_eq!(store.keys(), keys);
+    copy.ask_for_takeover();
+    let [copy] = settle([copy]);
+    assert!(keys.iter().all(|key| store.object(key).is_none()));
+    let [original, copy] = settle([original, copy]);
+    assert!(original.expect_read_only() && copy.is_owner());
 }
 
 #[test]
 fn without_claims_the_objects_identify_the_store() {
-    let (cluster, ..) = running(ClusterLevel::Tiering);
+    // Release 0.2.0 committed objects, and made no claims.
+    let (cluster, store) = (Cluster::new(), SimulatedStore::new(1));
+    cluster.commit(&store);
     assert!(!settle([cluster.start(1, &SimulatedStore::new(2))])[0].expect_read_only());
+    assert!(settle([cluster.start(1, &store)])[0].is_owner());
 }
 
 #[test]
 fn a_broker_may_change_its_address_or_its_directory_but_needs_a_known_broker_for_both() {
-    let (cluster, store, _) = running(ClusterLevel::NEWEST);
+    let (cluster, store, _) = running();
     assert!(settle([cluster.snapshot().start_at(1, &store, 2, 2)])[0].expect_read_only());
     assert!(settle([cluster.start_at(1, &store, 2, 1)])[0].is_owner());
     let moved_and_new = [
@@ -277,7 +271,7 @@ fn a_broker_may_change_its_address_or_its_directory_but_needs_a_known_broker_for
 
 #[test]
 fn an_exact_copy_of_a_running_cluster_never_deletes_and_a_token_works_once() {
-    let (cluster, store, mut original) = running(ClusterLevel::NEWEST);
+    let (cluster, store, mut original) = running();
     for _ in 0..2 {
         let mut nodes = [original, cluster.snapshot().start(1, &store)];
         for _ in 0..8 {
@@ -294,7 +288,7 @@ fn an_exact_copy_of_a_running_cluster_never_deletes_and_a_token_works_once() {
 
 #[test]
 fn an_original_that_starts_just_after_its_copy_stops_the_copy() {
-    let (cluster, store, _) = running(ClusterLevel::NEWEST);
+    let (cluster, store, _) = running();
     let copy = cluster.snapshot().start_at(1, &store, 2, 1);
     assert!(
         settle([copy, cluster.start(1, &store)])
@@ -305,7 +299,7 @@ fn an_original_that_starts_just_after_its_copy_stops_the_copy() {
 
 #[test]
 fn a_broker_that_restarts_on_a_copy_of_the_store_never_writes() {
-    let ((cluster, store, first), copy) = (running(ClusterLevel::NEWEST), SimulatedStore::new(2));
+    let ((cluster, store, first), copy) = (running(), SimulatedStore::new(2));
     let [first, second, _] = settle([first, cluster.start(2, &store), cluster.start(3, &store)]);
     for key in store.keys() {
         copy.replace(&key, store.object(&key));
@@ -323,7 +317,7 @@ proptest! {
 
     #[test]
     fn restarts_and_failed_requests_cause_no_conflict_and_admit_no_other_store(seed: u64, steps in prop::collection::vec((0..3usize, 0..6u8), 0..120)) {
-        let ((cluster, store, first), other) = (running(ClusterLevel::NEWEST), SimulatedStore::new(seed));
+        let ((cluster, store, first), other) = (running(), SimulatedStore::new(seed));
         let mut nodes = settle([first, cluster.start(2, &store), cluster.start(3, &store)]);
         store.set_faults(StoreFaults { error_share: 0.1, lost_answer_share: 0.1, late_share: 0.2, ..StoreFaults::default() });
         for (index, action) in steps {

@@ -56,9 +56,9 @@ pub struct ClusterClients {
 /// What a broker gets in place of its disk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Replacement {
-    /// An empty disk, at a cluster level at which the broker reports its only replicas as offline.
+    /// An empty disk, so the broker reports its only replicas as offline.
     Reported,
-    /// An older disk, whose logs the broker cannot tell from the current ones, or an empty one at a lower level.
+    /// An older disk, whose logs the broker cannot tell from the current ones.
     Unnoticed,
 }
 

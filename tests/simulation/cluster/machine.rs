@@ -7,7 +7,7 @@ use corelog_io::simulation::{DiskCopy, NodeId, PowerLoss, World};
 use corelog_metadata::Ending;
 use rand::rngs::StdRng;
 
-use crate::broker::{Broker, DATA, Setup, Started};
+use crate::broker::{Broker, DATA, Release, Setup, Started};
 use crate::disk_set::{self, DiskSet};
 use crate::shard_counts::ShardCounts;
 
@@ -16,8 +16,8 @@ pub struct Machine {
     pub broker: Broker,
     /// The process may exit with an error that contains one of these strings.
     pub allowed_exit_errors: &'static [&'static str],
-    /// Whether its process plays release e9d3564. Changed only between two processes.
-    pub is_old_release: bool,
+    /// Changed only between two processes.
+    pub release: Release,
     /// Only with `--disks`.
     pub disks: Option<DiskSet>,
     /// One of them is not mounted.
@@ -37,7 +37,7 @@ impl Machine {
             host,
             broker: Broker::new(host),
             allowed_exit_errors: &[],
-            is_old_release: false,
+            release: Release::Current,
             disks: None,
             may_lack_disk: false,
             settings,
@@ -56,7 +56,7 @@ impl Machine {
             settings.extend(disks.settings(rng));
         }
         let mut setup = Setup::draw(&settings, 2, rng).with_shards(&mut self.shard_counts);
-        setup.is_old_release = self.is_old_release;
+        setup.release = self.release;
         let started = self.broker.begin(world, &setup);
         self.judge(world, started);
     }
@@ -149,9 +149,10 @@ impl Machine {
             Some(Started::Serves) => self.judge_registration(world),
             // The error asks for a newer release, so the operator upgrades the node.
             Some(Started::Refused(why))
-                if self.is_old_release && why.contains("run a release that supports level") =>
+                if self.release == Release::Previous
+                    && why.contains("run a release that supports level") =>
             {
-                self.is_old_release = false;
+                self.release = Release::Current;
             }
             Some(Started::Refused(why))
                 if !self.allowed_exit_errors.iter().any(|it| why.contains(it)) =>

@@ -26,10 +26,6 @@ const REQUEST_COUNT: usize = 6;
 const MUTATION_RATE: f64 = 0.1;
 
 pub fn check(stage: &mut Stage) -> Option<()> {
-    let needed = QuotaKind::RequestTime.level();
-    if stage.views().any(|view| view.image.level() < needed) {
-        return Some(());
-    }
     let at = (stage.rng).random_range(stage.first_broker..stage.machines.len());
     let broker = stage.machines[at].broker.address();
     let client = (stage.world).spawn_on(stage.client_host, "quotas", move || async move {

@@ -8,7 +8,6 @@ use corelog_base::model::TimestampMs;
 use corelog_controller::ClusterView;
 use corelog_io::planted::Planted;
 use corelog_io::simulation::{DiskCopy, DiskFaults, NetworkFaults, Running};
-use corelog_metadata::ClusterLevel;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -76,7 +75,7 @@ impl Scenario {
                 upgrade.advance(&mut self.stage);
                 if self.stage.rng.random_bool(0.05) {
                     self.settle()?;
-                    Upgrade::roll_back(&mut self.stage);
+                    upgrade.change_healthy_cluster(&mut self.stage)?;
                     self.settle()?;
                 }
             }
@@ -234,9 +233,7 @@ impl Scenario {
                 "node {at} gets another disk; an old one: {}",
                 old.is_some()
             ));
-            let is_reported =
-                old.is_none() && view.image.nodes().level() >= ClusterLevel::StoreIdentity;
-            let replacement = if is_reported {
+            let replacement = if old.is_none() {
                 Replacement::Reported
             } else {
                 Replacement::Unnoticed

@@ -168,7 +168,7 @@ fn the_replicas_of_a_lost_broker_are_replaced_after_the_delay_a_few_at_a_time() 
 }
 
 #[test]
-fn nothing_moves_while_self_healing_is_off_or_the_level_is_too_low() {
+fn nothing_moves_while_self_healing_is_off() {
     let mut world = World::new(4, 4, 3);
     world.set_fenced(1, true);
     world.config.is_enabled = false;
@@ -177,12 +177,6 @@ fn nothing_moves_while_self_healing_is_off_or_the_level_is_too_low() {
         (0, HealingState::Off)
     );
     world.config.is_enabled = true;
-    world.apply(NodeRecord::FeatureLevelFinalized(1));
-    assert_eq!(
-        (world.pass(5), world.state()),
-        (0, HealingState::Stopped(Stop::LevelTooLow))
-    );
-    world.apply(NodeRecord::FeatureLevelFinalized(2));
     assert_eq!(world.pass(5), 4, "the time while it was off counts");
 }
 

@@ -89,17 +89,6 @@ fn an_initial_user_is_created_only_in_a_cluster_that_never_had_a_user() {
 }
 
 #[test]
-fn nothing_is_planned_below_the_security_level() {
-    let level = NodeRecord::FeatureLevelFinalized(ClusterLevel::Reassignment.number());
-    let image = empty().apply(&[level.into()]).unwrap();
-    assert_eq!(one_of_each(&image), []);
-    assert!(matches!(
-        create_acls(&image, &[acl("a")]).results[..],
-        [Err(SecurityChangeError::LevelTooLow(_))]
-    ));
-}
-
-#[test]
 fn a_removal_leaves_the_other_entries_and_tables_alone() {
     let before = empty().apply(&one_of_each(&empty())).unwrap();
     let filter = AclFilter {

@@ -21,9 +21,6 @@ pub trait LossReports: Debug {
 
     /// The partition's high watermark, if its leader was asked after the current commit had arrived.
     fn high_watermark(&self, partition: TopicPartition) -> Option<Offset>;
-
-    /// Whether all nodes can read an offset record that has both an expire time and the epoch at its commit.
-    fn may_tag_expire_time(&self) -> bool;
 }
 
 impl<T> Coordinator<T> {

@@ -116,12 +116,7 @@ impl<T> Group<T> {
                     expire_time,
                     topic_id: wanted.topic_id,
                 };
-                records.push(self.offset_record(
-                    &wanted.topic,
-                    wanted.partition,
-                    &stored,
-                    context.losses,
-                ));
+                records.push(self.offset_record(&wanted.topic, wanted.partition, &stored));
                 offsets.push(CommittingOffset {
                     index,
                     topic: wanted.topic,
@@ -285,14 +280,8 @@ impl<T> Group<T> {
         topic: &TopicName,
         partition: PartitionIndex,
         stored: &StoredOffset,
-        reports: Option<&dyn LossReports>,
     ) -> GroupRecord {
-        let mut value = stored.value();
-        if value.expire_time != TimestampMs::NONE
-            && !reports.is_some_and(LossReports::may_tag_expire_time)
-        {
-            value.accepted_in = None;
-        }
+        let value = stored.value();
         GroupRecord {
             key: encode_offset_key(self.id(), topic, partition),
             value: Some(value.encode()),

@@ -17,7 +17,7 @@ use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
 /// ```
 ///
 /// Corelog writes version 4, as Kafka 4.4 does, with the topic id if it is known. An expire time without `accepted_in` is written as version 1,
-/// which Kafka and release 0.4.0 understand.
+/// which Kafka understands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetValue<'a> {
     pub offset: Offset,

@@ -14,7 +14,6 @@ struct Reports {
     losses: RefCell<Losses>,
     epoch: Cell<i32>,
     high_watermark: Cell<Option<Offset>>,
-    is_old_level: bool,
 }
 
 impl LossReports for Reports {
@@ -32,10 +31,6 @@ impl LossReports for Reports {
 
     fn high_watermark(&self, _: TopicPartition) -> Option<Offset> {
         self.high_watermark.get()
-    }
-
-    fn may_tag_expire_time(&self) -> bool {
-        !self.is_old_level
     }
 }
 
@@ -111,17 +106,14 @@ fn a_commit_beyond_the_high_watermark_refers_to_the_newest_loss() {
 }
 
 #[test]
-fn a_record_of_an_older_level_is_ordered_by_its_time() {
+fn a_record_of_an_older_release_is_ordered_by_its_time() {
     for (found_after_ms, expected) in [(0, 40), (1, 20)] {
-        let reports = Rc::new(Reports {
-            is_old_level: true,
-            ..Reports::default()
-        });
+        let reports = Rc::new(Reports::default());
+        // Without reports, the coordinator stores no epoch of the commit, like release 0.4.0.
         let mut stage = Stage::new();
-        load(&mut stage, &reports);
         stage.commit(commit_of(40, -1, Some(60_000))).unwrap();
         let value = stage.records().last().unwrap().value.clone().unwrap();
-        assert_eq!(value[..2], [0, 1], "release 0.4.0 reads the expire time");
+        assert_eq!(value[..2], [0, 1], "version 1");
         reports.reboot(20, TimestampMs(stage.wall.0 + found_after_ms));
         load(&mut stage, &reports);
         assert_eq!(stage.fetch(0), Some(expected));

@@ -10,7 +10,6 @@ use super::cluster::{Cluster, NODES, TIMEOUT};
 use super::model_log::ModelLog;
 use crate::recovery::step::Action;
 use corelog_base::model::{NodeId, Offset};
-use corelog_metadata::ClusterLevel;
 
 fn value_of(name: &str, words: &[&str]) -> Option<i64> {
     let value = words
@@ -24,15 +23,9 @@ fn log_text(word: &str) -> &str {
 }
 
 fn new_cluster(committed: &str, options: &[&str]) -> Cluster {
-    let level =
-        value_of("level", options).and_then(|level| ClusterLevel::from_number(level as u16));
     let bounds =
         ["deleted-below", "compacted-below"].map(|name| value_of(name, options).unwrap_or(0));
-    let mut cluster = Cluster::new(
-        level.unwrap_or(ClusterLevel::NEWEST),
-        log_text(committed),
-        bounds,
-    );
+    let mut cluster = Cluster::new(log_text(committed), bounds);
     cluster.configs.min_in_sync_count =
         value_of("min.insync.replicas", options).unwrap_or(1) as usize;
     cluster.configs.allows_unclean_election = options.contains(&"unclean.leader.election.enable");

@@ -13,7 +13,7 @@ use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition,
 };
 use corelog_metadata::{
-    ClusterId, ClusterLevel, IsrChange, Loss, MetadataImage, MetadataRecord, NodeRecord, Partition,
+    ClusterId, IsrChange, Loss, MetadataImage, MetadataRecord, NodeRecord, Partition,
     PartitionRequest, Registration, RequestedChange,
 };
 use corelog_peer::replication_message::{Position, Span, Truncation};
@@ -71,7 +71,7 @@ fn slot(node: NodeId) -> usize {
 impl Cluster {
     /// All brokers are down, and all replicas are empty and out. `committed` is the log of the
     /// last leader, whose records below `bounds[0]` are deleted, and below `bounds[1]` compacted.
-    pub fn new(level: ClusterLevel, committed: &str, bounds: [i64; 2]) -> Self {
+    pub fn new(committed: &str, bounds: [i64; 2]) -> Self {
         let committed = ModelLog::parse(committed).records;
         let mut state = Partition::new(NODES.into());
         state.leader_epoch = committed
@@ -81,7 +81,6 @@ impl Cluster {
             Vec::from_iter(NODES.map(|node| {
                 NodeRecord::BrokerRegistered(Registration::example(node, None)).into()
             }));
-        records.push(NodeRecord::FeatureLevelFinalized(level.number()).into());
         records.push(MetadataRecord::TopicCreated {
             topic_id: ID.topic.0.as_u128(),
             name: "t".into(),
@@ -459,17 +458,7 @@ impl Cluster {
     fn set_state(&mut self, state: Partition) {
         let bounds = |state: &Partition| [state.log_start, state.bounds.compacted_end()];
         let (old, new) = (bounds(&self.state), bounds(&state));
-        if new[0] < old[0] || new[1] < old[1] {
-            assert!(
-                self.image.level() < ClusterLevel::RisingBounds,
-                "a bound falls"
-            );
-            note!(
-                self,
-                "controller: lowers the log start offset to {}",
-                new[0]
-            );
-        }
+        assert!(new[0] >= old[0] && new[1] >= old[1], "a bound falls");
         if let Some(leader) = state.leader.filter(|_| state.leader != self.state.leader) {
             note!(
                 self,

@@ -9,7 +9,7 @@ use crate::recovery::standing::is_counted_on;
 use crate::recovery::step::Action;
 use crate::recovery::wait::Wait;
 use corelog_base::model::{NodeId, Offset};
-use corelog_metadata::{ClusterLevel, ends_below_bounds};
+use corelog_metadata::ends_below_bounds;
 
 const COMMITTED: &str = "0011";
 
@@ -119,7 +119,7 @@ fn check_waits(cluster: &Cluster) {
 
 fn enumerate(min_in_sync_count: usize, allows_unclean_election: bool) {
     for bounds in BOUNDS {
-        let mut cluster = Cluster::new(ClusterLevel::RisingBounds, COMMITTED, bounds);
+        let mut cluster = Cluster::new(COMMITTED, bounds);
         cluster.configs.min_in_sync_count = min_in_sync_count;
         cluster.configs.allows_unclean_election = allows_unclean_election;
         let shapes = shapes(&cluster);

@@ -24,7 +24,7 @@ use corelog_base::model::{
 };
 use corelog_io::planted::Planted;
 use corelog_io::{archive, executor};
-use corelog_metadata::{ClusterLevel, LogEnd, shards};
+use corelog_metadata::{LogEnd, shards};
 use corelog_partition::recovery::step::Action;
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
@@ -244,7 +244,7 @@ impl ReplicaFetcher {
                 .reports
                 .borrow_mut()
                 .take(items, context.disk().served_count());
-            let Some(mut report) = report else {
+            let Some(report) = report else {
                 self.due.wait().await;
                 continue;
             };
@@ -255,11 +255,8 @@ impl ReplicaFetcher {
                 has_consumers: context.follower_reads().are_recent(now),
                 guard_level: room as u64,
             };
-            let level = context.newest_image().level();
-            let mut fields = report.attach_status(status, level);
-            if level >= ClusterLevel::Tiering {
-                fields.push_evicted_ends(&self.evicted_ends(&report.items));
-            }
+            let mut fields = status.to_fields();
+            fields.push_evicted_ends(&self.evicted_ends(&report.items));
             outflow
                 .send_with_fields(&archive::encode(&report), &fields, &[])
                 .await?;

@@ -15,7 +15,7 @@ use corelog_base::model::internal_topic::{TRANSACTION_STATE_TOPIC, is_internal};
 use corelog_base::model::losses::Losses;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_metadata::MetadataImage;
 
 /// The most partitions that are asked for together. The others wait in the queue.
 const BATCH_MAX: usize = 256;
@@ -74,8 +74,7 @@ impl InheritedLosses {
 /// with marks of its own asks it. A damaged follower only requests a repair, which cannot bring it into the ISR.
 pub(super) fn lacks_marks(partition: &HostedPartition, context: &ShardContext) -> bool {
     let has_marks = !partition.replica().loss_marks().is_empty();
-    context.newest_image().level() >= ClusterLevel::LossReports
-        && (partition.follower()).is_some_and(|role| has_marks || role.epoch() > LeaderEpoch::FIRST)
+    (partition.follower()).is_some_and(|role| has_marks || role.epoch() > LeaderEpoch::FIRST)
         && !is_in_sync(partition, context)
         && partition.health().damage().is_none()
         && partition.damage_of_current_leader().is_none()
@@ -88,8 +87,7 @@ pub fn note_missed_batches(partition: &Rc<HostedPartition>, image: &MetadataImag
         unsynced_before: Some(image.version()),
         ..Losses::default()
     };
-    if image.level() >= ClusterLevel::LossReports
-        && image.topic(TRANSACTION_STATE_TOPIC).is_some()
+    if image.topic(TRANSACTION_STATE_TOPIC).is_some()
         && !is_internal(partition.topic().as_str())
         && partition.replica_mut().inherit_losses(&losses.into())
     {

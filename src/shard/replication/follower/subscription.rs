@@ -11,7 +11,7 @@ use crate::replication::throttle::{ThrottledRun, Throttles};
 use corelog_base::config::ThrottleSide;
 use corelog_base::model::{FilePosition, NodeId, Offset};
 use corelog_io::planted::Planted;
-use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_metadata::LogEnd;
 use corelog_partition::recovery::divergence;
 use corelog_partition::recovery::step::Subscribe;
 use corelog_partition::replication::receive_state::ReceiveState;
@@ -192,7 +192,6 @@ impl Subscription {
     pub fn has_upkeep_to_report(&self, context: &ShardContext) -> bool {
         self.reported
             .is_some_and(|reported| reported != self.upkeep(context))
-            && context.newest_image().level() >= ClusterLevel::DiskFaults
     }
 
     fn upkeep(&self, context: &ShardContext) -> Upkeep {

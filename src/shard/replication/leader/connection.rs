@@ -20,7 +20,7 @@ use corelog_io::{archive, executor};
 use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::PriorityClass;
-use corelog_peer::replication_message::{FromFollower, Report, Ticket, Truncation};
+use corelog_peer::replication_message::{FollowerStatus, FromFollower, Report, Ticket, Truncation};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 use corelog_writer::disk_guard::Room;
 
@@ -102,9 +102,9 @@ impl FollowerConnection {
         }
     }
 
-    fn take_report(&self, mut report: Report, fields: &TaggedFields) -> Result<(), Refusal> {
+    fn take_report(&self, report: Report, fields: &TaggedFields) -> Result<(), Refusal> {
         let (subscriptions, now) = (&self.subscriptions, self.context.clock().monotonic());
-        let status = report.detach_status(fields);
+        let status = FollowerStatus::of_fields(fields);
         subscriptions.set_room(Room::of_level(status.guard_level));
         self.has_consumers.set(status.has_consumers);
         subscriptions.sender().on_report(&report, now);

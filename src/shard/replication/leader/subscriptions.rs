@@ -24,7 +24,7 @@ use crate::replication::leader::known_commits::KnownCommits;
 use crate::replication::leader::sender::Sender;
 use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
-use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_metadata::LogEnd;
 use corelog_partition::followers::SubscriptionId;
 use corelog_partition::recovery::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
@@ -242,24 +242,15 @@ impl Subscriptions {
         partition: &HostedPartition,
         truncation: Truncation,
     ) -> Truncation {
-        let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
         let local_start = match truncation {
             Truncation::StartOver(local_start) => local_start,
-            Truncation::Repair(from) if are_all_upgraded && from < partition.evicted_end() => {
-                partition.evicted_end()
-            }
+            Truncation::Repair(from) if from < partition.evicted_end() => partition.evicted_end(),
             _ => return truncation,
         };
         let starts = partition.replication().local_starts();
-        if !are_all_upgraded {
-            // The follower may run an older release that does not know `Truncation::Unavailable`. Record that it lacks the records below `local_start`,
-            // because it can continue only once the log start offset has reached that offset.
-            starts.set(self.follower.node, FollowerStart::Reported(local_start));
-        } else {
-            starts.set(self.follower.node, FollowerStart::Detached);
-            if partition.is_prefix_unavailable(&self.context) {
-                return Truncation::Unavailable(local_start);
-            }
+        starts.set(self.follower.node, FollowerStart::Detached);
+        if partition.is_prefix_unavailable(&self.context) {
+            return Truncation::Unavailable(local_start);
         }
         partition
             .reset()

@@ -7,13 +7,11 @@
 use std::rc::Rc;
 
 use super::{HostedTransactions, Slot};
-use crate::transaction_calls::commit_sync::knows_of_commit_syncs;
 
 use corelog_base::model::{TransactionOutcome, TransactionalId};
 use corelog_coordinator::transaction::OngoingTransaction;
 use corelog_coordinator::transaction::{Producer, TransactionError, TransactionRequest};
 use corelog_io::planted::Planted;
-use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::SyncOutcome;
 
 pub(super) struct CommitCheck {
@@ -47,9 +45,7 @@ impl HostedTransactions {
             return None;
         };
         let (context, transaction) = (self.context(), self.coordinator().ongoing(id, *producer)?);
-        let needs_sync = context.config().syncs_transactions()
-            && (knows_of_commit_syncs(context)
-                || context.newest_image().level() >= ClusterLevel::LossReports);
+        let needs_sync = context.config().syncs_transactions();
         (needs_sync || transaction.spans_restart).then(|| CommitCheck {
             id: id.clone(),
             producer: *producer,

@@ -57,7 +57,7 @@ fn subscribe(
         epoch: Some(id.broker_epoch),
         address: broker.listeners[0].1.clone(),
         may_vote: true,
-        levels: corelog_metadata::LevelSupport::UNANNOUNCED,
+        levels: corelog_metadata::LevelSupport::of_this_release(None),
     };
     let ticket = Ticket {
         partition: partition.id(),
@@ -321,7 +321,7 @@ fn the_high_watermark_waits_for_a_heartbeat_unless_the_follower_has_consumers() 
                 Some(FromFollower::Acknowledge(Offset(end))),
             );
             produced.await.unwrap();
-            let mut status_only = Report {
+            let status_only = Report {
                 window_bytes: 1 << 20,
                 has_clients: false,
                 receipt_count: 0,
@@ -331,7 +331,7 @@ fn the_high_watermark_waits_for_a_heartbeat_unless_the_follower_has_consumers() 
                 has_consumers,
                 guard_level: 0,
             };
-            let fields = status_only.attach_status(status, corelog_metadata::ClusterLevel::NEWEST);
+            let fields = status.to_fields();
             connection.take_report(status_only, &fields).unwrap();
             if !has_consumers {
                 assert_eq!(sent_high_watermark(), None);

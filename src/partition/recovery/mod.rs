@@ -14,7 +14,7 @@
 //!    others aside. Before a log opens, `src/storage/recovery/tail_removal.rs` decides the same for
 //!    the bytes after its last intact batch.
 //! 3. The log start offset and the compacted end only rise. `corelog_metadata::lowered_bounds` has
-//!    the exception for cluster levels below 9.
+//!    the exception for old metadata.
 //!
 //! `bounds` and `standing` answer the shard's smaller questions about the same metadata.
 //! `cases/` has scenarios to read, and `tests/small_states.rs` enumerates the states of three replicas.

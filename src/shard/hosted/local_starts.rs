@@ -16,7 +16,6 @@ use corelog_base::model::{NodeId, Offset};
 use corelog_io::clock::Monotonic;
 
 /// If a running follower has not reported its local log start offset within this time, the leader treats it like a follower that is down.
-/// Release 0.2.0 never sends that report.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -415,7 +415,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
         Planted::ServedBeforeAcls => (0, &["before it has loaded its ACLs"]),
         Planted::SnapshotWithoutSecurity => (0, DISAGREEMENT),
-        Planted::RecordBeforeLevel => (1, &["written before its level: a record"]),
+        Planted::RecordBeforeLevel => (6, &["written before its level: a record"]),
         Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
         Planted::ServedBeforeMigration => {
             (4, &["before the migration", "beside the early release"])

@@ -305,7 +305,8 @@ fn a_leader_below_the_log_start_or_the_compacted_end_is_elected_again_with_lower
 
 #[test]
 fn only_a_leader_below_the_log_start_yields_and_an_eligible_replica_keeps_that_offset() {
-    for level in ClusterLevel::all() {
+    // A lower level cannot store the deleted end that `RaiseStart` records.
+    for level in ClusterLevel::all().filter(|level| *level >= ClusterLevel::DiskFaults) {
         let mut cluster = Cluster::at_level(level, &[1, 2]);
         assert!(cluster.ask(1, RequestedChange::RaiseStart(Offset(5))));
         for (node, offset) in [(1, Offset(5)), (2, Offset(2))] {

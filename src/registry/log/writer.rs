@@ -20,7 +20,6 @@ use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::Codec;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_client::error::ErrorCode;
-use corelog_metadata::ClusterLevel;
 
 /// A larger batch is compressed, so that it also fits a topic with the default `max.message.bytes`.
 const UNCOMPRESSED_BYTES_MAX: usize = 512 * 1024;
@@ -108,12 +107,6 @@ impl Writer {
 
     fn prepare(&mut self) -> Result<(), ApiError> {
         let image = self.link.image()?;
-        if image.level() < ClusterLevel::Tiering {
-            return Err(Code::Store.with(format!(
-                "The schema registry is read-only until the cluster has level {}. Upgrade all nodes, and remove cluster.level.pin.",
-                ClusterLevel::Tiering
-            )));
-        }
         if image.topic(TOPIC).is_none() {
             self.link.create()?;
             return Err(Code::Unavailable.with(format!("The topic {TOPIC} is being created.")));

@@ -76,9 +76,10 @@ impl Upgrade {
     pub fn advance(&mut self, stage: &mut Stage) {
         let at = stage.rng.random_range(0..stage.machines.len());
         let release = stage.machines[at].release;
+        let has_data = stage.views().any(|view| view.image.topics().count() > 0);
         if release == Release::Previous && stage.rng.random_bool(0.5) {
             change_release(stage, at, Release::Current);
-        } else if release == Release::Early && stage.rng.random_bool(0.15) {
+        } else if release == Release::Early && has_data && stage.rng.random_bool(0.15) {
             stop_and_upgrade_all(stage);
         } else if stage.rng.random_bool(0.1) {
             self.request_level(stage);

@@ -2,8 +2,8 @@ use super::*;
 use crate::log::CHANGE_BYTES_MAX;
 use corelog_base::model::{ScramCredential, ScramMechanism};
 use corelog_metadata::{
-    ClusterId, NodeRecord, Operation, PatternType, Permission, QuotaEntity, QuotaName,
-    ResourceType, decode_records, encode_records, layout_version_of,
+    ClusterId, Operation, PatternType, Permission, QuotaEntity, QuotaName, ResourceType,
+    decode_records, encode_records, layout_version_of,
 };
 
 fn empty() -> MetadataImage {

@@ -112,22 +112,21 @@ groups:
           summary: "{{ $labels.job }}: self-healing cannot replace lost replicas ({{ $labels.state }})"
           runbook: docs/operations.md#lost-disk
 
-  # The second half of an expression with "or" is for brokers up to 0.2.0, which have no series for each log directory.
   - name: corelog-disks
     rules:
       - alert: CorelogDiskFull
-        expr: corelog_log_dir_guard_level > 0 or (corelog_disk_guard_level > 0 unless on (job, instance) corelog_log_dir_offline)
+        expr: corelog_log_dir_guard_level > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses produce requests because its disk{{ with $labels.log_dir }} {{ . }}{{ end }} is full"
+          summary: "{{ $labels.instance }} refuses produce requests because its disk {{ $labels.log_dir }} is full"
           runbook: docs/operations.md#disk-filling
 
       - alert: CorelogLogDirectoryOffline
-        expr: corelog_log_dir_offline > 0 or (max by (job, instance) (corelog_log_directories_offline) > 0 unless on (job, instance) corelog_log_dir_offline)
+        expr: corelog_log_dir_offline > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} took its log directory{{ with $labels.log_dir }} {{ . }}{{ end }} offline"
+          summary: "{{ $labels.instance }} took its log directory {{ $labels.log_dir }} offline"
           runbook: docs/operations.md#lost-disk
 
       - alert: CorelogDiskHung
@@ -163,21 +162,19 @@ groups:
           runbook: docs/operations.md#unavailable-replicas
 
       - alert: CorelogDiskFillingUp
-        expr: >-
-          (corelog_log_dir_seconds_until_full < 4 * 3600 and corelog_log_dir_guard_level == 0)
-          or (corelog_seconds_until_full < 4 * 3600 and corelog_disk_guard_level == 0 unless on (job, instance) corelog_log_dir_offline)
+        expr: corelog_log_dir_seconds_until_full < 4 * 3600 and corelog_log_dir_guard_level == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will refuse produce requests{{ with $labels.log_dir }} for {{ . }}{{ end }} in {{ $value | humanizeDuration }} at the current growth rate"
+          summary: "{{ $labels.instance }} will refuse produce requests for {{ $labels.log_dir }} in {{ $value | humanizeDuration }} at the current growth rate"
           runbook: docs/operations.md#disk-filling
 
       - alert: CorelogDiskUsageHigh
-        expr: corelog_log_dir_used_ratio > 0.85 or (corelog_log_directory_used_ratio > 0.85 unless on (job, instance) corelog_log_dir_offline)
+        expr: corelog_log_dir_used_ratio > 0.85
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its disk{{ with $labels.log_dir }} {{ . }}{{ end }}"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its disk {{ $labels.log_dir }}"
           runbook: docs/operations.md#disk-filling
 
       - alert: CorelogDiskErrors

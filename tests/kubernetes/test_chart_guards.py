@@ -144,6 +144,12 @@ def test_a_hold_lasts_until_the_repaired_pod_stays_ready_and_then_restores_the_c
     assert pauses == ["sleep 30", "sleep 2", "sleep 30", "sleep 30"] and '{"partition":2}' in resumption
 
 
+def test_the_objects_of_the_chart_of_0_3_0_are_refused_before_anything_changes(pod):
+    pod.serve({STATEFUL_SET: stateful_set(template=""), PODS: [broker_pod(broker) for broker in range(3)]})
+    assert "needs a full stop" in pod.run("upgrade.sh", "drain", code=1)
+    assert not pod.calls("PATCH")
+
+
 def test_a_refusal_keeps_the_partition_of_a_canary(pod):
     pod.serve({STATEFUL_SET: stateful_set(rolling(2), rendering="new", template="new"), PODS: [broker_pod(broker) for broker in range(3)]})
     pod.run("upgrade.sh", "settle", code=1, VOTERS="1")

@@ -183,7 +183,7 @@ class TestChartValues:
             for rule in role["rules"]:
                 assert "patch" not in rule["verbs"] or rule["resourceNames"]
                 granted |= {f"{verb} {resource}" for verb in rule["verbs"] for resource in rule["resources"]}
-        reads = {"get statefulsets", "list pods", "get persistentvolumeclaims", "get configmaps"}
+        reads = {"get statefulsets", "list pods", "get persistentvolumeclaims"}
         assert rights["corelog-drain"] == reads | {"patch statefulsets"}
         assert not rights["corelog-settle"] & {"create pods", "list events"}
 

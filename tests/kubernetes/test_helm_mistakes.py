@@ -9,7 +9,7 @@ from harness.certificates import Authority
 from one_node import CHART, build_images, eventually, started_node
 from release import TYPO, WITH_IO_URING, Release, chart_of
 
-EARLIER_RELEASE = "42f3c76b"
+EARLIER_RELEASE = releases.PREVIOUS
 
 
 @pytest.fixture(scope="class")
@@ -37,19 +37,14 @@ class TestHelmMistakes:
     def test_a_release_of_the_earlier_chart_upgrades_under_load(self, release, folder):
         release.install(*WITH_IO_URING, "--set=image.tag=old,storage.size=5Gi,storage.volumes=2", chart=chart_of(EARLIER_RELEASE, folder))
         release.await_rollout()
-        before, files, secret = release.uids(), release.get("configmap/corelog")["data"], release.get("secret/corelog-peer-tls")["data"]
+        before, secret = release.uids(), release.get("secret/corelog-peer-tls")["data"]
         with release.audited_load("orders"):
             assert "log.retention.hour" in release.upgrade(TYPO, code=1)
             release.helm("rollback", "corelog")
-            release.break_pod(0)
-            assert "corelog-0 is not ready" in release.upgrade(code=1)
             assert release.uids() == before and not release.terminating()
-            release.kubectl("delete", "pod/corelog-0")
-            release.await_rollout()
             release.upgrade("--set=image.tag=new", r"--set=config.log\.retention\.ms=9223372036854775807", "--wait")
             release.await_rollout()
         assert not set(before.values()) & set(release.uids().values())
-        assert release.get("configmap/corelog")["data"]["server.properties"] == files["server.properties"]
         assert release.get("secret/corelog-peer-tls")["data"] == secret
 
     def test_values_with_which_no_broker_starts_are_refused_before_anything_changes(self, release, folder):

@@ -13,7 +13,7 @@ from node import ADDRESS, NAME, ZONE
 from one_node import CHART, build_images, eventually, started_node
 from release import WITH_IO_URING, Release
 
-EARLIER_RELEASE = "9d6cf59b"
+EARLIER_RELEASE = releases.PREVIOUS
 BACKLOG_MB, CATCH_UP_BYTES_PER_S = 60, 3_000_000
 PASSWORD = 'a "pass\\word" $1'
 

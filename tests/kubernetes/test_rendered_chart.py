@@ -7,7 +7,7 @@ import yaml
 from one_node import CHART, build_images, eventually, started_node
 from release import TYPO, Release, chart_of
 
-EARLIER_CHART = "42f3c76b"
+EARLIER_CHART = "0a0d097a"
 SHORT_DRAIN = "--set=scaling.drainWaitSeconds=45"
 
 
@@ -77,7 +77,7 @@ def release(node):
 @pytest.mark.timeout(2400)
 class TestRenderedChart:
     def test_the_objects_of_the_earlier_chart_upgrade_under_load(self, release, folder):
-        apply(release, render(release, "--no-hooks", chart=chart_of(EARLIER_CHART, folder)))
+        await_job(release, apply(release, render(release, chart=chart_of(EARLIER_CHART, folder))))
         release.await_rollout()
         before, secret = release.uids(), release.get("secret/corelog-peer-tls")["data"]
         with release.audited_load("orders"):

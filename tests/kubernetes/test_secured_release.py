@@ -8,7 +8,7 @@ from harness.certificates import Authority
 from one_node import CHART, build_images, eventually, started_node
 from release import SMALL, Release, chart_of
 
-EARLIER_CHART = "42f3c76b"
+EARLIER_CHART = "0a0d097a"
 SECURED = "--set=tls.secretName=tls,sasl.secretName=sasl,sasl.username=root"
 SINGLE = {"replicas": 1, "voters": 1}
 

@@ -17,7 +17,7 @@ HERE = pathlib.Path(__file__).parent
 
 @pytest.fixture(scope="class")
 def packages(optimized_binary, folder):
-    for name, broker, formats in (("new", optimized_binary, []), ("old", releases.build("5df8be1c"), ["--only", "deb"])):
+    for name, broker, formats in (("new", optimized_binary, []), ("old", releases.build(releases.PREVIOUS), ["--only", "deb"])):
         (binaries := folder / f"{name}-binaries").mkdir()
         (binaries / "corelog").symlink_to(broker)
         (binaries / "corelog-perf").symlink_to(f"{optimized_binary}-perf")

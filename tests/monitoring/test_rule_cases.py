@@ -124,15 +124,6 @@ CASES = {
         nodes("self_healing_state", 1, 0, 0, state="stopped_disk_full") + nodes("self_healing_state", 0, 1, 1, state="off"),
         nodes("self_healing_state", 0, state="stopped_disk_full") + nodes("self_healing_state", 1, state="repairing"),
     ),
-    "CorelogDiskFull": Case(
-        "a refuses produce requests because its disk is full", NODE, nodes("disk_guard_level", 1, 0), nodes("disk_guard_level", JUST_NOW)
-    ),
-    "CorelogLogDirectoryOffline": Case(
-        "a took its log directory offline",
-        NODE,
-        shards("log_directories_offline", JUST_NOW, JUST_NOW),
-        shards("log_directories_offline", "1x39 0", 0),
-    ),
     "CorelogDiskHung": Case(
         "a: the disk of /data hangs",
         NODE | {"directory": "/data"},
@@ -168,15 +159,6 @@ CASES = {
         NODE,
         nodes("unreadable_sectors_total", 8, 0),
         nodes("unreadable_sectors_total", "8x20 0x19", 0),
-    ),
-    "CorelogDiskFillingUp": Case(
-        "a will refuse produce requests in 2h 0m 0s at the current growth rate",
-        NODE,
-        nodes("seconds_until_full", 7200) + nodes("disk_guard_level", 0),
-        nodes("seconds_until_full", "Inf " * 41, 5 * 3600, 0) + nodes("disk_guard_level", 0, 0, 1),
-    ),
-    "CorelogDiskUsageHigh": Case(
-        "a uses 90% of its disk", NODE, nodes("log_directory_used_ratio", 0.9, 0.5), nodes("log_directory_used_ratio", 0.84)
     ),
     "CorelogDiskErrors": Case(
         "a had failed disk operations in the last 15 minutes",
@@ -329,10 +311,10 @@ CASES = {
     ),
 }
 
-# These brokers also have the series without the label log_dir, which must raise no second alert.
+# Brokers also have the series without the label log_dir, which must raise no second alert.
 DISK, ONLINE = NODE | {"log_dir": "/2"}, disks("offline", 0, 0)
 FILLING_NODE = nodes("seconds_until_full", 0) + nodes("disk_guard_level", 0)
-SEVERAL_DISKS = {
+CASES |= {
     "CorelogDiskFull": Case(
         "a refuses produce requests because its disk /2 is full",
         DISK,
@@ -369,7 +351,7 @@ def promtool_test(name: str, inputs: list[dict[str, str]], alerts: list[dict]) -
 def test_every_alert_fires_in_one_case_and_is_quiet_in_another() -> None:
     assert CASES.keys() == RULES.keys(), CASES.keys() ^ RULES.keys()
     with tempfile.TemporaryDirectory() as folder:
-        cases = [*CASES.items(), *SEVERAL_DISKS.items()]
+        cases = CASES.items()
         for number, (name, case) in enumerate(cases):
             # promtool evaluates every rule of a file in every case, so each rule gets a file of its own.
             rule, rule_file = RULES[name], Path(folder, f"{number}-{name}.rules")

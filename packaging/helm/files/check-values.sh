@@ -12,6 +12,13 @@ unchanged() {
     return 1
 }
 
+# The chart of 0.3.0 has no such annotation, and its brokers cannot share a cluster with these.
+check_chart() {
+    ((${#stateful_set[@]})) && [[ -z ${stateful_set[template]:-} ]] || return 0
+    echo "the chart of 0.3.0 needs a full stop: run 'helm uninstall' and 'helm install', which keep the claims, or upgrade to 0.5.0 first" >&2
+    return 1
+}
+
 check_storage() {
     if api GET "$CORE/persistentvolumeclaims/data-$VOLUMES-$CHART_NAME-0"; then
         echo "storage.volumes: $VOLUMES would leave out the claim ${reply[metadata.name]} and its replicas" >&2
@@ -32,18 +39,10 @@ check_membership() {
         { [[ $PEER_TLS == migrating ]] || unchanged peerTls.enabled $has_peer_tls "$PEER_TLS"; }
 }
 
-# Needs no pod. The brokers from the chart of 0.3.0 have not recorded the number.
+# Needs no pod.
 check_voters() {
     must read_kept_voters
-    check_kept_voters || return 1
-    [[ ${stateful_set[template]:-} ]] || unchanged voters "${stateful_set[voters]:-$VOTERS}" "$VOTERS"
-}
-
-has_tiered_storage() {
-    local properties=${pods[$1.metadata.annotations.files.corelog/server.properties]:-}
-    # A pod from the chart of 0.3.0 mounts its configs.
-    if [[ -z $properties ]] && api GET "$CORE/configmaps/$CHART_NAME"; then properties=${reply[data.server.properties]:-}; fi
-    [[ $properties == *remote.storage.url=* ]]
+    check_kept_voters
 }
 
 # uses_value BROKER VALUE
@@ -52,7 +51,7 @@ uses_value() {
     tls.secretName) [[ ${pods[$1.tls_secret]:-} ]] ;;
     sasl.secretName) [[ ${pods[$1.env.SUPER_USER]:-} ]] ;;
     external.enabled) [[ ${pods[$1.env.EXTERNAL_TYPE]:-} ]] ;;
-    tieredStorage.url) has_tiered_storage "$1" ;;
+    tieredStorage.url) [[ ${pods[$1.metadata.annotations.files.corelog/server.properties]:-} == *remote.storage.url=* ]] ;;
     esac
 }
 

@@ -68,20 +68,6 @@ would_pass_broken_pod() {
     return 1
 }
 
-# The chart of 0.3.0 renders a strategy, and the patch that removes it would also end a hold.
-check_hold_lasts() {
-    local broken id
-    [[ -z ${stateful_set[template]:-} ]] || return 0
-    for broken in $(broken_ids); do
-        for id in "${pod_ids[@]}"; do
-            if ((id > broken)) && is_ready "$id"; then
-                echo "the pod $CHART_NAME-$broken is not ready; repair or delete it before the upgrade from the chart of 0.3.0" >&2
-                return 1
-            fi
-        done
-    done
-}
-
 replace_pod() {
     echo "replacing the pod $CHART_NAME-$1, which is not ready"
     api DELETE "$CORE/pods/$CHART_NAME-$1" '{"gracePeriodSeconds":'$BROKEN_POD_STOP_S',"preconditions":{"uid":"'"${pods[$1.metadata.uid]}"'"}}' ||

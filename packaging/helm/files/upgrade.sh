@@ -80,6 +80,7 @@ mark_checked() {
 before_change() {
     observe
     if is_applied && ((${stateful_set[spec.replicas]} == REPLICAS)); then return 0; fi
+    check_chart
     check_storage
     check_voters
     ((${#stateful_set[@]} + ${#pod_ids[@]})) || return 0
@@ -88,7 +89,6 @@ before_change() {
     REPLICAS_BEFORE=$((${stateful_set[spec.replicas]:-0} ? ${stateful_set[spec.replicas]:-0} : ${stateful_set[replicas]:-0})) scale drain
     observe
     ((${#stateful_set[@]})) && changes_pods || return 0
-    check_hold_lasts
     mark_checked
     [[ -z $(broken_ids) ]] || hold_rollout "$REPAIRING"
 }

@@ -141,7 +141,6 @@ spec:
         timeoutSeconds: 86500
         failureThreshold: 60
       readinessProbe:
-        # 0.2.0 ignores the query, so its image still becomes ready.
         httpGet: {path: "/readyz?in-sync", port: admin, scheme: {{ include "corelog.adminScheme" . | upper }}}
         periodSeconds: 2
         timeoutSeconds: 5

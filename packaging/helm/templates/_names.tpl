@@ -86,7 +86,7 @@ corelog/{{ .Files.Get "files/seccomp.json" | sha256sum | trunc 12 }}.json
 {{ toJson $names }}
 {{- end }}
 
-{{/* Brokers from the chart of 0.3.0 mount the ConfigMap without the suffix, and only `lookup` can preserve its content. */}}
+{{/* Installations that `helm template` has rendered know it with the suffix. */}}
 {{- define "corelog.configMap" -}}
 {{ include "corelog.name" . }}{{ if not (include "corelog.canLookUp" .) }}-client{{ end }}
 {{- end }}

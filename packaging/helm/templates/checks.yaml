@@ -112,9 +112,7 @@
 {{- end -}}
 {{- with $running -}}
   {{- $containers := toJson .spec.containers -}}
-  {{- /* A pod from the chart of 0.3.0 mounts its configs. */ -}}
-  {{- $mounted := dig "data" "server.properties" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name) -}}
-  {{- $properties := dig "metadata" "annotations" "files.corelog/server.properties" $mounted . -}}
+  {{- $properties := dig "metadata" "annotations" "files.corelog/server.properties" "" . -}}
   {{- $inUse := dict "tls.secretName" (contains `"/etc/corelog/tls"` $containers) "sasl.secretName" (contains `"/etc/corelog/sasl"` $containers)
     "external.enabled" (contains `"EXTERNAL_TYPE"` $containers) "tieredStorage.url" (contains "remote.storage.url=" $properties) -}}
   {{- range $value := include "corelog.omittedValues" $ | splitList " " -}}

@@ -1,21 +1,11 @@
 {{- include "corelog.completeValues" . -}}
 {{- $name := include "corelog.configMap" . -}}
-{{- /* Brokers from the chart of 0.3.0 keep their files until the last of them is replaced. */ -}}
-{{- $files := omit (dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace $name)) "client.properties" "perf.json" -}}
-{{- $isMounted := false -}}
-{{- range $id := until (ternary 0 (int .Values.replicas) (empty $files)) -}}
-  {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $id) -}}
-  {{- $isMounted = or $isMounted (dig "metadata" "annotations" "corelog/configs" "" $pod) -}}
-{{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
   {{- include "corelog.metadata" . | nindent 2 }}
 data:
-  {{- if $isMounted }}
-  {{- toYaml $files | nindent 2 }}
-  {{- end }}
   client.properties: | {{- include "corelog.clientProperties" . | nindent 4 }}
   {{- /* scripts/kubernetes-perf reads this. */}}
   {{- $pod := include "corelog.clientPod" (dict "root" . "command" list "env" dict "placement" .Values.perf) | fromYaml }}

@@ -47,9 +47,6 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, create, delete]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   {{- end }}
-  {{- if not $canLookUp }}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [get]}
-  {{- end }}
   {{- if eq $step "settle" }}
   - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [delete]}

@@ -11,8 +11,10 @@ CHECKOUT = pathlib.Path(__file__).resolve().parents[3]
 RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b", "27702d58", "0a0d097a")
 # The highest cluster level of each release that can form a cluster.
 CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6, "27702d58": 8, "0a0d097a": 9}
-# The highest level of this checkout.
-NEWEST_LEVEL = 10
+# The only release that can share a cluster with this checkout.
+PREVIOUS = RELEASES[-1]
+# The levels at which this checkout runs.
+OLDEST_LEVEL, NEWEST_LEVEL = 9, 10
 
 
 def has_features(commit: str) -> bool:

@@ -644,9 +644,8 @@ def await_check(request: Request, *arguments: str) -> None:
 
 
 def await_health(request: Request) -> None:
-    # The restart may be what repairs the access to the remote store. Releases up to 0.2.0 lack the flag.
-    usage = subprocess.run([request.program("corelog"), "cluster", "health", "--help"], capture_output=True, text=True, check=False).stdout
-    await_check(request, *(["--ignore-store"] if "--ignore-store" in usage else []))
+    # The restart may be what repairs the access to the remote store.
+    await_check(request, "--ignore-store")
     with locked():
         record = Record.of(request)
         if not record.was_healthy:

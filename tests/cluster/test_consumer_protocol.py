@@ -1,4 +1,4 @@
-"""The consumer group protocol (KIP-848) in a cluster: failover, cluster levels, ACLs, the command line and franz-go's own tests."""
+"""The consumer group protocol (KIP-848) in a cluster: failover, ACLs, the command line and franz-go's own tests."""
 
 import json
 import os
@@ -8,7 +8,7 @@ import types
 import pytest
 from group_scenarios import of_clients
 from group_scenarios.of_consumer_clients import await_state
-from group_scenarios.of_consumer_rules import GROUP_ID_NOT_FOUND, SETTINGS, UNSUPPORTED_VERSION
+from group_scenarios.of_consumer_rules import GROUP_ID_NOT_FOUND, SETTINGS
 from group_scenarios.of_restart import check_no_step_back
 from group_scenarios.scene import Scene, settled
 from harness.local_cluster import run, until
@@ -27,19 +27,8 @@ def await_coordinator(wire, group):
     until("the coordinator has loaded", lambda: describe(wire, group)["ErrorCode"] in (0, GROUP_ID_NOT_FOUND))
 
 
-def test_the_protocol_and_group_configs_wait_for_cluster_level_5(start_cluster, binary):
-    cluster = start_cluster(1, [*SETTINGS, "cluster.level.pin=4"])
-    with SchemaWire(cluster.bootstrap) as wire:
-        member = WireMember(wire, "g", "m", ["t"])
-        refused = member.join()
-        assert refused["ErrorCode"] == describe(wire, "g")["ErrorCode"] == UNSUPPORTED_VERSION
-        assert "cluster level 5" in refused["ErrorMessage"]
-        assert "cluster level 5" in run(binary, *SET_TIMEOUT, "-b", cluster.bootstrap, code=1)
-
-        update = {"Feature": "corelog.level", "MaxVersionLevel": 5, "UpgradeType": 1}
-        assert wire.ask("UpdateFeatures", {"FeatureUpdates": [update]})["ErrorCode"] == 0
-        await_coordinator(wire, "g")
-        assert member.join()["ErrorCode"] == 0
+def test_group_configs_outlast_a_kill(start_cluster, binary):
+    cluster = start_cluster(1, SETTINGS)
     run(binary, *SET_TIMEOUT, "-b", cluster.bootstrap)
     cluster.script("kill", 1)
     cluster.script("restart", 1)

@@ -2,13 +2,11 @@
 
 import random
 import shutil
-import subprocess
 import threading
 import time
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from harness import releases
 from harness.live_files import copy_if_present
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated
@@ -40,15 +38,6 @@ def is_ready(cluster, node):
         return False
 
 
-def refusal(binary, log_dir):
-    """What a broker with this directory says as it refuses to start."""
-    configs = ["--set=node.id=1", "--set=listeners=PLAINTEXT://127.0.0.1:0", "--set=admin.listener=127.0.0.1:0"]
-    command = [binary, "broker", *configs, "--data", log_dir]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, check=False)
-    assert ended.returncode > 0
-    return ended.stderr
-
-
 def test_a_replica_that_is_moved_by_hand_after_a_kill_loses_no_journaled_record(start_cluster, folder):
     cluster = start(start_cluster, folder, 1)
     topic = Replicated(cluster, "orders", replicas=(1,))
@@ -65,23 +54,6 @@ def test_a_replica_that_is_moved_by_hand_after_a_kill_loses_no_journaled_record(
     former.rename(moved)
     cluster.script("restart", 1)
     until("the records are served", lambda: topic.shown(1) == VALUES)
-
-
-@pytest.mark.long
-@pytest.mark.timeout(3600)  # It may have to compile the release.
-def test_release_0_2_0_refuses_each_directory_of_a_broker_with_several_and_changes_nothing(start_cluster, folder):
-    cluster, old = start(start_cluster, folder, 1), releases.build("9d6cf59b")
-    Replicated(cluster, "orders", replicas=(1,), partitions=3).confirm(1, VALUES)
-    cluster.script("kill", 1)
-
-    def files():
-        paths = (path for disk in DISKS for path in (folder / f"{disk}1").rglob("*"))
-        return {path: hash(path.read_bytes()) for path in paths if path.is_file() and path.name != ".lock"}
-
-    before = files()
-    assert "format version 4" in refusal(old, folder / "a1")
-    assert "__metadata is missing" in refusal(old, folder / "b1")
-    assert files() == before
 
 
 def test_the_source_of_a_move_is_kept_if_the_moved_replica_is_salvaged(start_cluster, folder):

@@ -6,10 +6,9 @@ import os
 import shutil
 import signal
 
-import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from harness.local_cluster import LocalCluster, until
-from harness.replicated import OFFSET_NOT_AVAILABLE, Replicated
+from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire
 from scenarios.journal import RING_CONFIGS, SETTINGS, kill
 
@@ -17,8 +16,7 @@ BROKERS, CONTROLLER = (1, 2), 3
 CONFIGS = [*SETTINGS, *RING_CONFIGS["0.ring"]]
 EARLIEST, EARLIEST_LOCAL = -2, -4
 POLL_S = 0.1
-# Below level 9, the election lowers the log start offset to the logs' end.
-BY_LEVEL = pytest.mark.parametrize(("level", "start"), [pytest.param(8, 2, marks=pytest.mark.long), (9, 5)])
+START = 5
 
 
 def list_offset(topic: Replicated, node: int, timestamp: int) -> tuple[int, int]:
@@ -74,10 +72,9 @@ class Reader:
         self._consumer.close()
 
 
-@BY_LEVEL
-def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consumer_skip_new_records(start_cluster, folder, level, start):
+def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consumer_skip_new_records(start_cluster, folder):
     # The snapshots must leave out the metadata log, because a broker may refuse to start with an outdated one.
-    configs = [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"]
+    configs = [*CONFIGS, f"metadata.log.dir={folder}/metadata-{{id}}"]
     cluster = start_cluster(len(BROKERS), configs, controllers=1)
     topic, intact = (Replicated(cluster, name, BROKERS, ["min.insync.replicas=2"]) for name in ("t", "intact"))
     intact.confirm(1, "ab")
@@ -87,22 +84,21 @@ def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consu
         cluster.script("restart", node)
     until("broker 1 is the unverified leader of both topics", lambda: cluster.of_shards(1, "unverified_partitions") == 2)
     for timestamp in (EARLIEST, EARLIEST_LOCAL):
-        assert list_offset(topic, 1, timestamp) == ((OFFSET_NOT_AVAILABLE, -1) if level == 8 else (0, start))
+        assert list_offset(topic, 1, timestamp) == (0, START)
         assert list_offset(intact, 1, timestamp) == (0, 2), "this log ends exactly at its log start offset"
 
     with contextlib.closing(Reader(cluster.clients[1], topic.topic)) as reader:
-        until("the consumer has its offset, or has retried its lookup", lambda: reader.poll().lookup_count > (level == 8))
+        until("the consumer has its offset", lambda: reader.poll().lookup_count > 0)
         cluster.script("restart", 2)
         leader = topic.await_isr(*BROKERS)
         topic.confirm(leader, "vwxyz")
-        until("the consumer has the last record", lambda: (start + 4, "z") in reader.poll().records)
-        assert reader.records == list(enumerate("vwxyz", start=start))
-    assert list_offset(topic, leader, EARLIEST) == (0, start)
+        until("the consumer has the last record", lambda: (START + 4, "z") in reader.poll().records)
+        assert reader.records == list(enumerate("vwxyz", start=START))
+    assert list_offset(topic, leader, EARLIEST) == (0, START)
 
 
-@BY_LEVEL
-def test_a_leader_without_a_second_log_keeps_its_new_records(start_cluster, folder, level, start):
-    configs = [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"]
+def test_a_leader_without_a_second_log_keeps_its_new_records(start_cluster, folder):
+    configs = [*CONFIGS, f"metadata.log.dir={folder}/metadata-{{id}}"]
     cluster = start_cluster(len(BROKERS), configs, controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2"])
     lose_deleted_records(cluster, topic)
@@ -117,7 +113,7 @@ def test_a_leader_without_a_second_log_keeps_its_new_records(start_cluster, fold
     for node in BROKERS:
         cluster.script("restart", node)
         leader = topic.await_isr(*BROKERS)
-        assert list_offset(topic, leader, EARLIEST) == (0, start)
+        assert list_offset(topic, leader, EARLIEST) == (0, START)
     with contextlib.closing(Reader(cluster.bootstrap, topic.topic)) as reader:
-        until("the consumer has the last record", lambda: (start + 4, "z") in reader.poll().records)
-        assert reader.records == list(enumerate("vwxyz", start=start))
+        until("the consumer has the last record", lambda: (START + 4, "z") in reader.poll().records)
+        assert reader.records == list(enumerate("vwxyz", start=START))

@@ -143,8 +143,8 @@ def test_leaders_are_even_after_more_cores_a_drain_and_a_rebalance(start_cluster
 @pytest.mark.long
 @pytest.mark.alone
 @pytest.mark.timeout(3600)
-def test_brokers_with_unequal_shards_upgrade_from_0_4_0_roll_back_and_are_even_after_a_restart_at_level_9(start_cluster, binary, folder):
-    release = releases.build("27702d58")
+def test_brokers_with_unequal_shards_upgrade_from_the_previous_release_roll_back_and_stay_even(start_cluster, binary, folder):
+    release = releases.build(releases.PREVIOUS)
     old, new = (with_shards(program, folder / name, count) for name, program, count in (("old", release, 4), ("new", binary, 6)))
     cluster = start_cluster(3, CONFIGS, binary=old)
     large_machine.create_topic(cluster, WIDE, WIDE_COUNT)
@@ -153,14 +153,10 @@ def test_brokers_with_unequal_shards_upgrade_from_0_4_0_roll_back_and_are_even_a
         restart(cluster, node, program, how)
         create_small_topics(cluster, [f"small-{number}"])
         write_rounds(cluster, f"step {number}")
-    until("the level has risen", lambda: all(cluster.metric(node, "feature_level") >= 9 for node in cluster.clients))
-    write_rounds(cluster, "level 9")
-    assert max(gap(leaders_by_shard(cluster, node)) for node in cluster.clients) > 1
-    for node in cluster.clients:
-        restart(cluster, node, new, "kill" if node == 2 else "stop")
-        write_rounds(cluster, f"restarted {node}")
+    until("the level has risen", lambda: all(cluster.metric(node, "feature_level") == releases.NEWEST_LEVEL for node in cluster.clients))
+    write_rounds(cluster, "new level")
     expect_even_leaders(cluster)
-    expect_rounds(cluster, len(steps) + 4)
+    expect_rounds(cluster, len(steps) + 1)
 
 
 @pytest.mark.parametrize("backend", ["auto", "epoll"])

@@ -117,15 +117,14 @@ def test_the_newest_block_of_many_partitions_loses_no_offset_once_the_header_rep
 @pytest.mark.long
 @pytest.mark.alone
 @pytest.mark.timeout(3600)
-def test_a_journal_of_9d6cf59b_keeps_the_intact_batches_that_a_later_entry_continues(start_cluster):
-    cluster = start_cluster(1, [*SETTINGS, "cluster.level.pin=5"])
-    cluster.script("restart", 1, "--binary", releases.build("9d6cf59b"))
+def test_a_journal_of_9d6cf59b_keeps_the_intact_batches_that_a_later_entry_continues(start_cluster, binary):
+    cluster = start_cluster(1, SETTINGS, binary=str(releases.build("9d6cf59b")))
     one, two, idle = (Replicated(cluster, name, (1,)) for name in ("one", "two", "idle"))
     write_at_once(cluster, [one, two])
     one.confirm(1, ["later"])
     cluster.script("kill", 1)
     intact = destroy_sector(cluster, [one, two], one, bytes(512))
-    cluster.script("restart", 1)
+    cluster.script("restart", 1, "--binary", binary)
     for topic, later in ((one, {BATCH_COUNT: "later"}), (two, {})):
         assert read(cluster, topic) == {offset: value for offset, value in enumerate(values_of(topic)) if value in intact} | later
     # The lost sector may have held a whole entry of this partition.

@@ -60,9 +60,9 @@ def test_sarama_copies_each_record_once_although_it_commits_leader_epoch_0(volum
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("protocol", "configs"), [("consumer", []), ("classic", ["cluster.level.pin=8"])], ids=["consumer", "level-8"])
-def test_a_member_that_commits_an_outdated_leader_epoch_reads_each_record_once(volume, start_cluster, protocol, configs):
-    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data", *configs])
+@pytest.mark.parametrize("protocol", ["consumer", "classic"])
+def test_a_member_that_commits_an_outdated_leader_epoch_reads_each_record_once(volume, start_cluster, protocol):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
     topic = Replicated(cluster, "t", (1,))
     config = {"group.id": "members", "group.protocol": protocol, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     for value in "abcd":

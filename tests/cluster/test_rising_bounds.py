@@ -1,4 +1,4 @@
-"""From cluster level 9, no election moves the log start offset or the compacted end back."""
+"""No election moves the log start offset or the compacted end back."""
 
 import shutil
 import subprocess

@@ -1,4 +1,4 @@
-"""What Corelog adds to share groups (KIP-932): the cluster level, the metrics, and a state that outlasts restarts and failovers."""
+"""What Corelog adds to share groups (KIP-932): the metrics, and a state that outlasts restarts and failovers."""
 
 import os
 import time
@@ -10,7 +10,7 @@ from harness.replicated import states
 from harness.schema_wire import SchemaWire, error_codes
 from testkit.share_wire import ACCEPT, RECORD_LIMIT, REJECT, RELEASE, Queue, ShareMember, acquired, acquired_by_partition, deliveries
 
-NOT_LEADER_OR_FOLLOWER, UNSUPPORTED_VERSION, SESSION_NOT_FOUND = 6, 35, 122
+NOT_LEADER_OR_FOLLOWER, SESSION_NOT_FOUND = 6, 122
 SETTINGS = ["offsets.topic.num.partitions=1"]
 
 
@@ -23,19 +23,6 @@ def acknowledge_some(queue, member):
 
 # A delivery counts only once its release is stored.
 LEFT_OVER = deliveries([2, 3], 2) | deliveries([7, 8, 9])
-
-
-def test_share_groups_wait_for_cluster_level_6(start_cluster):
-    cluster = start_cluster(1, [*SETTINGS, "cluster.level.pin=5"])
-    with SchemaWire(cluster.bootstrap) as wire:
-        join = {"GroupId": "g", "MemberId": "m", "SubscribedTopicNames": ["t"]}
-        refused = wire.ask("ShareGroupHeartbeat", join)
-        assert refused["ErrorCode"] == wire.ask("ShareFetch", join)["ErrorCode"] == UNSUPPORTED_VERSION
-        assert "cluster level 6" in refused["ErrorMessage"]
-        update = {"Feature": "corelog.level", "MaxVersionLevel": 6, "UpgradeType": 1}
-        assert wire.ask("UpdateFeatures", {"FeatureUpdates": [update]})["ErrorCode"] == 0
-        with ShareMember(cluster.bootstrap, Queue(wire, "jobs"), "member") as member:
-            assert member.join().assigned == {0}
 
 
 def test_members_and_acknowledgements_outlast_a_kill(start_cluster):

@@ -62,20 +62,20 @@ def stop_and_copy(cluster, folder):
 
 
 @pytest.mark.parametrize(
-    "snapshot", ["earlier", *(pytest.param(name, marks=pytest.mark.long) for name in ("earlier at level 5", "latest", "original stopped"))]
+    "snapshot", ["earlier", *(pytest.param(name, marks=pytest.mark.long) for name in ("latest", "original stopped"))]
 )
 def test_a_copy_of_a_cluster_changes_nothing_in_the_store(start_cluster, binary, folder, snapshot):
-    store, configs = folder / "store", ["cluster.level.pin=5"] * ("level 5" in snapshot)
-    topic = archived_topic(start_cluster, store, configs)
+    store = folder / "store"
+    topic = archived_topic(start_cluster, store)
     stop_and_copy(topic.cluster, folder)
     if snapshot != "original stopped":
         topic.cluster.script("restart", 1)
-    if snapshot.startswith("earlier"):
+    if snapshot == "earlier":
         topic.write(10)
         topic.await_evicted(20)
         until("the earlier manifest is deleted", lambda: len(objects_in(store, "*.manifest")) == 1)
     before = objects_in(store, "*.log") | objects_in(store, "*.manifest")
-    with LocalCluster(binary, folder / "copy", 1, [*directory_configs(store), *configs]) as copy:
+    with LocalCluster(binary, folder / "copy", 1, directory_configs(store)) as copy:
         copied = TieredTopic(copy, "orders", None)
         copied.write(15)
         copied.corelog.run("config alter --topic orders --set retention.ms=1")

@@ -171,10 +171,9 @@ def test_a_consumer_gets_past_damage_that_follows_empty_batches(start_cluster, f
     topic.expect_all()
 
 
-@pytest.mark.parametrize("level", [6, 7])
 @pytest.mark.parametrize("is_unclean", ["false", "true"])
-def test_a_follower_takes_from_the_store_what_its_leader_cannot_read(start_cluster, folder, is_unclean, level):
-    cluster = start_cluster(3, [*directory_configs(folder / "store"), "auto.leader.rebalance.enable=false", f"cluster.level.pin={level}"])
+def test_a_follower_takes_from_the_store_what_its_leader_cannot_read(start_cluster, folder, is_unclean):
+    cluster = start_cluster(3, [*directory_configs(folder / "store"), "auto.leader.rebalance.enable=false"])
     topic = TieredTopic(cluster, "orders", f"-r 2 {KEEP_ALL} --set min.insync.replicas=1 --set unclean.leader.election.enable={is_unclean}")
     topic.write(31)
     leader = topic.describe()["leader"]
@@ -187,10 +186,9 @@ def test_a_follower_takes_from_the_store_what_its_leader_cannot_read(start_clust
     until("the log is open", lambda: log_start_on(topic, leader) == 0)
     overwrite(segments_of(topic, leader)[3])
     cluster.script("restart", follower)
-    if level == 7:
-        until("the leader has repaired its segment from the store", lambda: cluster.of_shards(leader, "repaired_segments_total"))
-        until("the follower is in sync", lambda: follower in topic.describe()["in_sync"])
-        topic.corelog.run(f"partition move orders 0 --to {follower} --yes")
+    until("the leader has repaired its segment from the store", lambda: cluster.of_shards(leader, "repaired_segments_total"))
+    until("the follower is in sync", lambda: follower in topic.describe()["in_sync"])
+    topic.corelog.run(f"partition move orders 0 --to {follower} --yes")
     until("the damaged leader has handed over", lambda: topic.describe()["leader"] == follower)
     topic.expect_all()
 

@@ -51,9 +51,8 @@ def test_an_uncleanly_elected_leader_continues_the_remote_log_and_accepts_nothin
     topic.expect_all()
 
 
-@pytest.mark.parametrize(("level", "counter"), [(6, "log_truncations_total"), (7, "repaired_segments_total")])
-def test_followers_are_rebuilt_and_repaired_from_their_leader_while_the_store_is_down(start_cluster, folder, level, counter):
-    cluster = start_cluster(3, [*directory_configs(folder / "store"), f"cluster.level.pin={level}"])
+def test_followers_are_rebuilt_and_repaired_from_their_leader_while_the_store_is_down(start_cluster, folder):
+    cluster = start_cluster(3, directory_configs(folder / "store"))
     kept = TieredTopic(cluster, "kept", "-r 3 --set local.retention.bytes=-2")
     evicted = TieredTopic(cluster, "evicted", "-r 3 --set local.retention.bytes=1200000")
     kept.write(25)
@@ -70,7 +69,7 @@ def test_followers_are_rebuilt_and_repaired_from_their_leader_while_the_store_is
         segment.write(b"damage")
     with outage(folder / "store"):
         cluster.script("restart", node)
-        until("the damage is repaired", lambda: cluster.of_shards(node, counter))
+        until("the damage is repaired", lambda: cluster.of_shards(node, "repaired_segments_total"))
         for topic in (kept, evicted):
             until(f"{topic.name} is in sync", lambda topic=topic: node in topic.describe()["in_sync"])
         assert not cluster.of_shards(node, "remote_resets_total")

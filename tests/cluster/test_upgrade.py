@@ -9,5 +9,5 @@ from harness import releases
 @pytest.mark.alone
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("release", releases.CLUSTER_LEVELS)
-def test_a_rolling_upgrade_under_load_loses_nothing(release, run_command, binary):
+def test_an_upgrade_under_load_loses_nothing(release, run_command, binary):
     run_command("scripts/check-upgrade", "--from", release, "--binary", binary)

@@ -202,21 +202,3 @@ class TestDamage:
         time.sleep(2)
         cluster.script("restart", 2)
         cluster.expect_not_logged(2, "replica is damaged", f"topic={p0.topic} ")
-
-
-def test_below_level_7_where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all(start_cluster):
-    cluster = start_cluster(3, ["cluster.level.pin=6"], controllers=1)
-    cluster.await_whole()
-    p0 = with_abc(cluster, "all-damaged", ["unclean.leader.election.enable=true"])
-    for node in (1, 2, 3):
-        cluster.script("stop", node)
-        damage(p0, node, node - 1)
-    for node in (3, 2, 1):
-        cluster.script("restart", node)
-        await_damage(cluster, node)
-    # A copy that is going to drop something has done so by then.
-    time.sleep(2)
-    expect_row(p0, "Xbc", "aXc", "abX")
-    until("the damage of broker 1 is deleted", lambda: any(p0.delete_before(node, 1) == 0 for node in (1, 2, 3)))
-    until("the others have its records", lambda: all(p0.stored(node)[-2:] == list("bc") for node in (1, 2, 3)))
-    p0.confirm(p0.await_isr(1, 2, 3), "d")

@@ -233,9 +233,3 @@ def librdkafka_manages_credentials(broker):
     assert code(alter([upsertion(4096)])) == 0 and broker.accepts(SHA_256, "frank")
     assert sorted(admin.describe_user_scram_credentials().result(20)) == ["alice", "dave", "frank"]
     assert code(alter([deletion])) == 0 and not broker.accepts(SHA_256, "frank")
-
-
-def test_an_initial_user_logs_in_before_the_cluster_can_store_it(binary, folder):
-    with sasl_broker(binary, folder, "cluster.level.pin=2") as broker:
-        for mechanism in (PLAIN, SHA_256, SHA_512):
-            assert broker.accepts(mechanism, "alice") and not broker.accepts(mechanism, "alice", "wrong")

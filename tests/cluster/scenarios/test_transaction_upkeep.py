@@ -23,8 +23,6 @@ SETTINGS = [
     "log.cleaner.min.cleanable.ratio=0.01",
     "log.cleaner.delete.retention.ms=1",
 ]
-# Below level 7, a damaged replica always truncates its log.
-REPAIR_BY_COPYING = [*SETTINGS[:2], "cluster.level.pin=6"]
 
 
 def check(brokers, model, producers, max_bytes):
@@ -107,7 +105,7 @@ def flip_last_value_byte(path, batch_bytes):
 
 
 def test_a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="compact"):
-    with LocalCluster(binary, folder, 2, REPAIR_BY_COPYING, controllers=1) as cluster:
+    with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
         settings = [f"cleanup.policy={policy}", "min.compaction.lag.ms=3600000", "segment.ms=200", "min.insync.replicas=1"]
         topic, brokers = Replicated(cluster, "compacted", [1, 2], settings), Brokers(cluster)
         brokers.do("compacted", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
@@ -169,7 +167,7 @@ def test_compacted_replicas_that_are_damaged_inside_one_transaction_repair_each_
 
 
 def test_a_repair_does_not_take_an_outcome_from_a_damaged_marker(binary, folder):
-    with LocalCluster(binary, folder, 2, REPAIR_BY_COPYING, controllers=1) as cluster:
+    with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
         topic, brokers = Replicated(cluster, "trimmed", [1, 2], ["segment.ms=200", "min.insync.replicas=1"]), Brokers(cluster)
         brokers.do("trimmed", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
         producer = Producer(brokers, Model(), "p", is_v2=True)
@@ -189,7 +187,7 @@ def test_a_repair_does_not_take_an_outcome_from_a_damaged_marker(binary, folder)
         with SchemaWire(cluster.clients[2]) as wire:
             partitions = [{"FetchOffset": 2, "PartitionMaxBytes": 70}]
             wire.ask("Fetch", {"ReplicaId": -1, "Topics": [{"Topic": "trimmed", "Partitions": partitions}]}, 11)
-        until("the follower truncates", lambda: cluster.of_shards(2, "log_truncations_total") > 0)
+        until("both segments are repaired", lambda: cluster.of_shards(2, "repaired_segments_total") >= 2)
         topic.await_isr(1, 2)
         brokers.kill(1)
         assert brokers.committed_offsets("trimmed", 0, 1, max_bytes=1) == [0]

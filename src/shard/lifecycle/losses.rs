@@ -67,7 +67,10 @@ impl Findings {
         before: ImageVersion,
         epoch: LeaderEpoch,
     ) -> Vec<LossMark> {
-        if !self.syncs_transactions && self.may_lack_tail() {
+        // Up to 0.4.0, a lost tail got no mark that orders it against transactions.
+        let has_unordered_tail = stored.iter().any(|mark| matches!(mark, LossMark::Tail(..)))
+            && stored.iter().all(|mark| mark.unsynced_before().is_none());
+        if !self.syncs_transactions && (self.may_lack_tail() || has_unordered_tail) {
             return vec![LossMark::Unsynced(before)];
         }
         let may_lack_deferred = |cache_id| {
@@ -174,6 +177,34 @@ fn create(marks: &[LossMark], directory: &Path) -> Result<bool, FileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_syncs_an_old_releases_lost_tail_fails_the_transactions_before_one_start() {
+        let directory = tempfile::tempdir().unwrap();
+        let tail = LossMark::Tail(TimestampMs(1_000), LeaderEpoch(3));
+        tail.create(directory.path()).unwrap();
+        let start = |version, syncs_transactions| {
+            let findings = Findings {
+                may_lack_unsynced: false,
+                lost_entries: None,
+                lacks_records: false,
+                is_cut_short: false,
+                had_cached_writes: false,
+                syncs_records: false,
+                syncs_transactions,
+            };
+            let versions = Some(Versions {
+                registered_in: ImageVersion(version),
+                opened_in: ImageVersion(version),
+            });
+            let marks =
+                add_marks(directory.path(), Some(&findings), LeaderEpoch(3), versions).unwrap();
+            let unsynced = marks.all.iter().filter_map(LossMark::unsynced_before);
+            unsynced.max().map(|before| before.0)
+        };
+        assert_eq!(start(5, true), None);
+        assert_eq!([start(10, false), start(20, false)], [Some(10); 2]);
+    }
 
     #[test]
     fn damage_is_ordered_once_whatever_the_clock_says() {

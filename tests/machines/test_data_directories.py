@@ -40,3 +40,9 @@ def test_a_broker_may_gain_an_empty_directory_and_lose_a_drained_or_dead_one(tmp
 def test_only_a_separate_metadata_directory_is_one_more_directory(tmp_path):
     for home, expected in (("b/meta", "a b"), ("b", "a b"), ("meta", "a b meta")):
         assert request(tmp_path, "a b", tmp_path / home).identity == request(tmp_path, expected).identity
+
+
+def test_an_upgrade_from_before_the_previous_release_is_refused():
+    [problem] = HOST["release_problems"]("corelog 0.4.0")
+    assert "0.4.0 is too old" in problem and "playbooks of 0.5.0" in problem
+    assert [*HOST["release_problems"]("corelog 0.5.0"), *HOST["release_problems"]("corelog 0.10.0")] == []

@@ -66,6 +66,8 @@ KILL_WAIT_S = WORKER_WAIT_S = 60
 DPKG_LOCK_WAIT_S = 300
 ANSWER_WAIT_S = 10
 POLL_S = 0.2
+# The only earlier release with which the package can share a cluster.
+PREVIOUS_RELEASE = (0, 5)
 FAILURE_LOG_LINES, SAVED_LOG_LINES = 20, 5000
 DIRECTORIES = "data directory"
 
@@ -439,6 +441,12 @@ def new_host_problems(request: Request) -> Iterator[str]:
         yield from space_problems(data, request.disk_bytes_min * devices.count(device) / len(paths), DISK_USED_MAX, advice)
 
 
+def release_problems(version: str) -> Iterator[str]:
+    if (found := re.search(r"(\d+)\.(\d+)\.\d+", version)) and (int(found[1]), int(found[2])) < PREVIOUS_RELEASE:
+        previous = "{}.{}.0".format(*PREVIOUS_RELEASE)
+        yield f"Corelog {found[0]} is too old for a rolling upgrade; first upgrade with the package and the playbooks of {previous}"
+
+
 def deployed_host_problems(request: Request, record: Record, is_running: bool) -> Iterator[str]:
     if record.run:
         yield "another reproduction uses this host; if it has ended, run scripts/machines clean"
@@ -464,6 +472,8 @@ def deployed_host_problems(request: Request, record: Record, is_running: bool) -
         # After a failed restart, the next upgrade continues with that broker.
         if request.action == "upgrade" and not is_running and record.was_healthy:
             yield "the broker is not running; start it before the upgrade"
+        if request.action == "upgrade" and is_running:
+            yield from release_problems(run(request.program("corelog"), "--version", check=False))
 
 
 def inspect(request: Request) -> None:

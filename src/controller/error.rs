@@ -29,7 +29,8 @@ pub enum ControllerError {
     #[error(
         "node {node} runs an older release below cluster level {oldest}, where this release cannot \
          join it. Stop all nodes, and then start them with this release. To upgrade one node at a \
-         time, first run 0.5.0 without cluster.level.pin on all nodes, until each is at level {oldest}"
+         time, first run 0.5.0 without cluster.level.pin on all nodes, until each is at level {oldest}. \
+         If the other nodes have reached that level, start this node once with 0.5.0"
     )]
     OlderPeer { node: NodeId, oldest: u16 },
     #[error("cannot apply entry {index} of the metadata log: {reason}")]

@@ -259,7 +259,7 @@ impl MachineList {
                 return Err(match cells().next() {
                     Some((_, cell)) => cell.problem("the value is missing"),
                     None => Problem::at(
-                        row[0].place.clone(),
+                        row[0].place,
                         format!("this machine has no {}", field.name()),
                     ),
                 });

@@ -7,8 +7,9 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from harness.local_cluster import WAIT_S, until
 from harness.replicated import Replicated, batch
+from test_lowered_bounds import OFFSET_OUT_OF_RANGE
 from test_power_loss import elect_unclean
-from test_short_leaders import BROKERS, OFFSET_OUT_OF_RANGE, UNCLEAN, await_log_line, set_aside
+from test_short_leaders import BROKERS, UNCLEAN, await_log_line, set_aside
 
 
 def next_offset(topic: Replicated, node: int, value: str = "new") -> int:

@@ -10,7 +10,7 @@ use serde_saphyr::{
 };
 pub use serde_saphyr::{Location, Spanned};
 
-use super::spelling::{did_you_mean, nearest};
+use crate::input::spelling::{did_you_mean, nearest};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{message}{}", .location.map_or_default(|at| format!(" (line {}, column {})", at.line(), at.column())))]

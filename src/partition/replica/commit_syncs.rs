@@ -49,7 +49,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// How far this replica's own log allows the high watermark to advance.
-    pub(super) fn committable_end(&self) -> Offset {
+    pub fn committable_end(&self) -> Offset {
         if self.commit_awaits_sync() {
             self.durable_end()
                 .min(self.log.marks().durable_synced().offset)

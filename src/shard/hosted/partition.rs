@@ -156,12 +156,12 @@ impl HostedPartition {
         &self.switch
     }
 
-    /// Whether this replica leads, and all in-sync replicas have its whole log.
+    /// Whether this replica leads, all in-sync replicas have its whole log, and no ack awaits a sync.
     pub fn is_drained(&self) -> bool {
         let replica = self.replica();
         let end = replica.log().end().offset;
         let leader = replica.leader();
-        replica.durable_end() >= end
+        replica.committable_end() >= end
             && leader.is_ok_and(|leader| leader.followers().all_in_sync_have(end))
     }
 

@@ -1,4 +1,4 @@
-//! What a replica is told when it becomes the leader, or stays it.
+//! The inputs of a replica that becomes or remains the leader.
 
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Partition;

@@ -14,14 +14,11 @@ from harness import scratch
 
 IOPS = 3_000
 BYTES_PER_S = 125_000_000
-# With the kernel's default limits, Kafka would write to the page cache for a whole run and never wait for the volume.
+# With the kernel's default limits, Kafka would write to the page cache for a whole run and never wait for the volume. The limits are for
+# each broker: Corelog keeps its ack buffers dirty, and several brokers above one limit would make the kernel write them continuously.
 DIRTY_LIMITS = {"dirty": 256 << 20, "dirty_background": 64 << 20}
 
-DESCRIPTION = (
-    f"emulated cloud volume (ext4 on a loop device, {IOPS:,} IOPS and {BYTES_PER_S // 10**6} MB/s in each direction, "
-    + ", ".join(f"vm.{name}_bytes={limit}" for name, limit in DIRTY_LIMITS.items())
-    + ")"
-)
+DESCRIPTION = f"emulated cloud volume (ext4 on a loop device, {IOPS:,} IOPS and {BYTES_PER_S // 10**6} MB/s in each direction)"
 
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
 VM = pathlib.Path("/proc/sys/vm")
@@ -52,7 +49,7 @@ def check() -> None:
             raise VolumeError(f"a cloud volume needs write access to {file}")
 
 
-def io_limits() -> list[Limit]:
+def io_limits(iops: int | None = IOPS, bytes_per_s: int = BYTES_PER_S) -> list[Limit]:
     """The limits for this process's cgroup, which the brokers inherit."""
     lines = pathlib.Path("/proc/self/cgroup").read_text().splitlines()
     groups = {controllers: path for _, controllers, path in (line.split(":", 2) for line in lines)}
@@ -63,7 +60,7 @@ def io_limits() -> list[Limit]:
         return [
             Limit(CGROUPS / f"blkio/blkio.throttle.{direction}_{unit}_device", str(value), "0")
             for direction in ("read", "write")
-            for unit, value in (("iops", IOPS), ("bps", BYTES_PER_S))
+            for unit, value in (("iops", iops or 0), ("bps", bytes_per_s))
         ]
     group = CGROUPS / groups.get("", "/").lstrip("/")
     # In cgroup v2, writeback is charged to a group only if the group has the memory controller too.
@@ -72,12 +69,12 @@ def io_limits() -> list[Limit]:
             f"a cloud volume needs the io and memory controllers in this process's cgroup, {group}. With systemd, start the script with "
             "'systemd-run --scope -p IOAccounting=yes -p MemoryAccounting=yes'"
         )
-    throttled = f"riops={IOPS} wiops={IOPS} rbps={BYTES_PER_S} wbps={BYTES_PER_S}"
+    throttled = f"riops={iops or 'max'} wiops={iops or 'max'} rbps={bytes_per_s} wbps={bytes_per_s}"
     return [Limit(group / "io.max", throttled, "riops=max wiops=max rbps=max wbps=max")]
 
 
 @contextlib.contextmanager
-def mounted(within: pathlib.Path, size_bytes: int) -> Iterator[pathlib.Path]:
+def mounted(within: pathlib.Path, size_bytes: int, broker_count: int = 1) -> Iterator[pathlib.Path]:
     """Yields the mount point. The image is a file in `within`, which the caller deletes. Every other change is undone on exit."""
     image, mount_point = within / "volume.img", within / "volume"
     undo = contextlib.ExitStack()
@@ -95,7 +92,7 @@ def mounted(within: pathlib.Path, size_bytes: int) -> Iterator[pathlib.Path]:
             # Lazy, because a killed broker may still be closing its files.
             undo.callback(run, "umount", "--lazy", mount_point)
             throttle(device, undo)
-            limit_dirty_pages(undo)
+            limit_dirty_pages(broker_count, undo)
         yield mount_point
     finally:
         with signals_deferred():
@@ -121,15 +118,16 @@ def lock_dirty_limits(undo: contextlib.ExitStack) -> None:
         raise VolumeError("another run is using a cloud volume on this machine") from None
 
 
-def throttle(device: str, undo: contextlib.ExitStack) -> None:
+def throttle(device: str, undo: contextlib.ExitStack, iops: int | None = IOPS, bytes_per_s: int = BYTES_PER_S) -> None:
     major_minor = pathlib.Path("/sys/block", pathlib.Path(device).name, "dev").read_text().strip()
-    for limit in io_limits():
+    for limit in io_limits(iops, bytes_per_s):
         write(limit.file, f"{major_minor} {limit.throttled}")
         undo.callback(write, limit.file, f"{major_minor} {limit.unthrottled}")
 
 
-def limit_dirty_pages(undo: contextlib.ExitStack) -> None:
-    for name, limit in DIRTY_LIMITS.items():
+def limit_dirty_pages(broker_count: int, undo: contextlib.ExitStack) -> None:
+    for name, of_broker in DIRTY_LIMITS.items():
+        limit = broker_count * of_broker
         # Writing NAME_bytes zeroes NAME_ratio and vice versa, so the one in force is the one to restore.
         in_bytes = VM / f"{name}_bytes"
         in_force = in_bytes if int(in_bytes.read_text()) else VM / f"{name}_ratio"

@@ -25,6 +25,7 @@ OPTIONS = {
     "requests": f"{BINARIES} --tools calls --seconds 1",
     "restart": "--no-build --rounds 1 --partitions 100",
     "security": f"{BINARIES} --acl-rate 5MB/s --flood-rate 1MB/s --key-type ec --seconds 1 --runs 1",
+    "server": f"{BINARY} --cases all --file-systems ext4 --shards 2 --partitions 20 --gap 0.2 --cache-mib 16 --warmup 8 --seconds 3",
     "share-groups": f"{BINARIES} --only workers --rounds 1 --warmup-rounds 0 --seconds 1 --workers 2 --data target --out results/share",
     "sizing": "--cases lost-broker --warmup 5 --duration 10",
     "tiering": f"{BINARY} --baseline target/release/corelog --store file --rounds 1 --seconds 2 --rate 5 --segment-mb 2 --read-mb 40"
@@ -32,7 +33,7 @@ OPTIONS = {
     "validation": "--no-build --cases lz4 --runs 1",
     "verdicts": f"{BINARIES} --product corelog --only burst --only replication --seconds 10",
 }
-NEED_ROOT = {"aged", "disks", "sizing", "verdicts"}
+NEED_ROOT = {"aged", "disks", "server", "sizing", "verdicts"}
 # So short a run may miss the script's targets. The script then writes its report and exits with this code.
 MISSED_TARGET_CODES = {"generator": 3, "groups": 1, "mirror": 1, "share-groups": 1, "sizing": 1, "verdicts": 1}
 # These only print their report, which contains this text.

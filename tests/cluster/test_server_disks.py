@@ -1,0 +1,62 @@
+"""What Corelog costs a server's disk, counted by `scripts/benchmark server` on journaled file systems with a bounded queue."""
+
+import json
+import subprocess
+
+import pytest
+from harness.suite import CHECKOUT
+from scenarios.disks import AS_ROOT
+
+# On busy cores, a load falls behind its schedule, and the broker's periodic writes weigh more.
+pytestmark = [pytest.mark.long, pytest.mark.alone]
+
+FILE_SYSTEMS = ["ext4", "xfs"]
+
+
+@pytest.fixture
+def measure(optimized_binary, folder):
+    subprocess.run([CHECKOUT / "scripts/install-test-hosts", "platform", "file-systems"], check=True)
+
+    def measure(case, file_system, options="--shards 2"):
+        # The directory is the test's own, so that it can remove the files that root writes there.
+        (out := folder / "report").mkdir(exist_ok=True)
+        command = [*AS_ROOT, CHECKOUT / "scripts/benchmark", "server", "--binary", optimized_binary, "--data", folder, "--out", out]
+        subprocess.run([*command, *f"--products corelog --cases {case} --file-systems {file_system} {options}".split()], check=True)
+        [run] = json.loads((out / "report.json").read_text())["runs"]
+        return run["figures"]
+
+    return measure
+
+
+@pytest.mark.parametrize(("file_system", "gap_s"), [("ext4", 12), ("xfs", 12), ("ext4", 20)])
+def test_a_record_in_a_quiet_partition_costs_at_most_three_writes(measure, file_system, gap_s):
+    assert measure("quiet", file_system, f"--shards 2 --gap {gap_s} --warmup {gap_s + 10}")["writes per record"] <= 3
+
+
+@pytest.mark.parametrize("partitions", [1, 8])
+def test_xfs_takes_batches_until_it_is_as_full_as_ext4(measure, partitions):
+    for file_system in FILE_SYSTEMS:
+        figures = measure("fill", file_system, f"--shards 2 --partitions {partitions}")
+        # The broker refuses the batch that would pass 95 %.
+        assert figures["disk used at the first refusal, %"] >= 94.5
+        assert figures["records, % of the free space at the start"] >= 90
+
+
+@pytest.mark.parametrize("file_system", FILE_SYSTEMS)
+def test_a_megabyte_a_second_has_a_write_factor_of_at_most_1_25(measure, file_system):
+    assert measure("write-factor", file_system)["write factor"] <= 1.25
+
+
+def test_a_commit_over_16_partitions_flushes_a_disk_at_most_16_times(measure):
+    assert measure("commits", "ext4")["flushes per commit"] <= 16
+
+
+@pytest.mark.parametrize(("file_system", "mb_per_s"), [("ext4", 12), ("ext4", 6), ("xfs", 12)])
+def test_no_shard_waits_for_the_queue_or_the_file_systems_journal_of_a_busy_disk(measure, file_system, mb_per_s):
+    figures = measure("busy-disk", file_system, f"--shards 2 --mb-per-s {mb_per_s}")
+    assert figures["written MB/s"] >= 0.8 * mb_per_s
+    assert figures["shard waits for a queue slot, %"] == figures["shard waits for the file system's journal, %"] == 0
+
+
+def test_a_consumer_that_catches_up_with_small_fetches_reads_each_byte_about_once(measure):
+    assert measure("catch-up", "ext4")["disk bytes per delivered byte"] <= 1.5

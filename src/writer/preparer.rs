@@ -319,7 +319,7 @@ impl Preparer {
                 .files()
                 .get(key, &path, OpenMode::Create)
                 .await?;
-            let allocate = async || file.allocate(to.0).await;
+            let allocate = async || file.allocate(before.0..to.0).await;
             // A file that ends with its batches admits no append until this step completes.
             let is_idle = {
                 let replica = partition.replica();
@@ -431,7 +431,7 @@ impl Preparer {
         let file = file.await?;
         let prepared = self.first_space(partition, spare, first_bytes);
         if spare != Spare::Ready(prepared) {
-            file.allocate(prepared.0).await?;
+            file.allocate(spare.size_bytes()..prepared.0).await?;
         }
         let names = next.clone();
         sync_names(partition, lock).await?;
@@ -455,7 +455,7 @@ impl Preparer {
                 .files()
                 .open_uncached(&path, OpenMode::Create)
                 .await?;
-            file.allocate(prepared.0).await
+            file.allocate(0..prepared.0).await
         };
         match created.await {
             Ok(()) => partition.preparation().set_spare(Spare::Ready(prepared)),

@@ -83,7 +83,7 @@ async fn try_file(path: PathBuf) -> Result<Trial, DiskError> {
     let page = [0xC5; PAGE_BYTES];
     let mut chunk = ChunkPool::new(0).take(PAGE_BYTES);
     chunk.append(&page);
-    file.allocate(PAGE_BYTES as u64).await?;
+    file.allocate(0..PAGE_BYTES as u64).await?;
     file.write(&chunk.freeze(), FilePosition::ZERO).await?;
     let trial = Trial {
         is_direct: file.is_direct(),

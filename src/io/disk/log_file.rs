@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::os::fd::{IntoRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
@@ -168,13 +169,13 @@ impl LogFile {
         Ok(ReadBytes(result.slice(lead_bytes.min(end)..end)))
     }
 
-    /// Extends the file to at least `size_bytes` and allocates disk space for all of it. New space reads as zeros. A failure may leave the
-    /// file longer than it was.
-    pub async fn allocate(&self, size_bytes: u64) -> Result<(), DiskError> {
+    /// Allocates disk space for `range`, and extends the file to its end. New space reads as zeros. A failure may leave the file longer than it
+    /// was. Leave out what the file has already: XFS needs free space for the whole range.
+    pub async fn allocate(&self, range: Range<u64>) -> Result<(), DiskError> {
         let allocated = match &self.0.file {
-            Handle::Real(file) => driver::allocate(file, size_bytes).await,
+            Handle::Real(file) => driver::allocate(file, range).await,
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => file.allocate(size_bytes).await,
+            Handle::Simulated(file) => file.allocate(range.end).await,
         };
         allocated.map_err(|error| DiskError::file(DiskOperation::Allocate, &self.path(), error))
     }

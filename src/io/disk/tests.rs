@@ -122,7 +122,7 @@ fn a_page_that_is_written_again_replaces_what_was_there() {
     block_on(async {
         let directory = test_directory();
         let file = new_file(&directory).await;
-        file.allocate(1 << 20).await.expect("space");
+        file.allocate(0..1 << 20).await.expect("space");
         assert_eq!(file.size_bytes().await.expect("a size"), 1 << 20);
         let pool = ChunkPool::new(1 << 20);
         file.write(&chunk_of(&pool, &[1; 5000]), FilePosition::ZERO)
@@ -291,7 +291,7 @@ fn a_renamed_file_still_knows_its_size() {
     block_on(async {
         let directory = test_directory();
         let file = new_file(&directory).await;
-        file.allocate(12288).await.expect("space");
+        file.allocate(0..12288).await.expect("space");
         fs::rename(file.path(), directory.path().join("renamed")).expect("a new name");
         assert_eq!(file.size_bytes().await.expect("a size"), 12288);
     });

@@ -1,6 +1,7 @@
 //! File operations through the executor's driver. Each returns the kernel's result unchanged, so the caller must check for short reads and writes.
 
 use std::ffi::CString;
+use std::ops::Range;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -50,9 +51,9 @@ pub async fn read(file: &Arc<OwnedFd>, position: u64, len_bytes: usize) -> io::R
     Ok(Bytes::from_owner(Filled { memory, len_bytes }))
 }
 
-pub async fn allocate(file: &Arc<OwnedFd>, size_bytes: u64) -> io::Result<()> {
+pub async fn allocate(file: &Arc<OwnedFd>, range: Range<u64>) -> io::Result<()> {
     let file = Arc::clone(file);
-    start(FileRequest::Allocate { file, size_bytes }).await?;
+    start(FileRequest::Allocate { file, range }).await?;
     Ok(())
 }
 

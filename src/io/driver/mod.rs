@@ -60,7 +60,7 @@ impl Features {
 /// The most threads that one executor's file operations use if nothing limits the threads.
 pub(crate) fn disk_threads_max(backend: IoBackend, disk_count: usize) -> usize {
     match backend {
-        IoBackend::IoUring => uring::workers_max(),
+        IoBackend::IoUring => uring::WORKERS_MAX,
         IoBackend::Epoll => disk_count * epoll::THREADS_PER_DISK_MAX,
     }
 }

@@ -2,6 +2,7 @@
 //! its number from being reused before the submission.
 
 use std::ffi::CString;
+use std::ops::Range;
 use std::os::fd::{OwnedFd, RawFd};
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ pub(super) enum FileRequest {
     },
     Allocate {
         file: Arc<OwnedFd>,
-        size_bytes: u64,
+        range: Range<u64>,
     },
     Fdatasync {
         file: Arc<OwnedFd>,

@@ -20,9 +20,9 @@ const SUBMISSION_ENTRIES: u32 = 256;
 /// The size of the completion queue. When it is full, the kernel keeps further completions in an overflow list.
 const COMPLETION_ENTRIES: u32 = 1024;
 
-/// The minimum for io_uring's limit on kernel worker threads, which run the file operations that block. The default is four per CPU, and further
-/// operations queue. On a small machine it is raised to this, so that writes and preallocations less often queue up after many slow syncs.
-const FILE_WORKER_LIMIT_MIN: u32 = 32;
+/// The limit on a ring's kernel worker threads, which run all file operations. They start on demand. The kernel's default of four per CPU
+/// would let one disk's slow syncs occupy all workers of a small machine.
+pub(super) const WORKERS_MAX: usize = 256;
 
 /// The pause before a retry when the kernel has no memory for a submission.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
@@ -32,12 +32,6 @@ const FIRST_WORKER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The `user_data` value of submission entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
-
-/// The most worker threads that a ring has if nothing limits the threads.
-pub(super) fn workers_max() -> usize {
-    let core_count = thread::available_parallelism().map_or(1, usize::from);
-    (4 * core_count).clamp(FILE_WORKER_LIMIT_MIN as usize, SUBMISSION_ENTRIES as usize)
-}
 
 pub(super) struct Uring {
     /// Keeps this io_uring instance in the process-wide list of `tied_files`. Declared before `ring`, so that it is dropped before `ring` closes.
@@ -65,13 +59,10 @@ impl Uring {
         };
         let ring: IoUring = build(allowed.cooperative).or_else(|_unknown_flag| build(false))?;
         if allowed.worker_limit {
-            // Query the current worker limits: passing zeros changes nothing, and the kernel returns the current values.
-            let (submitter, mut limits) = (ring.submitter(), [0; 2]);
-            if submitter.register_iowq_max_workers(&mut limits).is_ok() {
-                let share = DiskThreads::in_force().map(|share| share.thread_count as u32);
-                let limit = share.unwrap_or(limits[0].max(FILE_WORKER_LIMIT_MIN));
-                let _keeps_default = submitter.register_iowq_max_workers(&mut [limit, 0]);
-            }
+            let limit = DiskThreads::in_force().map_or(WORKERS_MAX, |share| share.thread_count);
+            // The zero leaves the limit for sockets as it is.
+            let mut limits = [limit as u32, 0];
+            let _keeps_default = ring.submitter().register_iowq_max_workers(&mut limits);
         }
         let mut wait_flags = EnterFlags::empty();
         wait_flags.set(
@@ -116,7 +107,9 @@ impl Uring {
             Request::Poll { descriptor, events } => {
                 opcode::PollAdd::new(Fd(descriptor), events).build()
             }
-            Request::File(ref request) => file_entry(request),
+            // Without the flag, the kernel first tries the operation in this thread. It then sleeps
+            // here if the disk's queue is full, or if ext4 waits for its journal.
+            Request::File(ref request) => file_entry(request).flags(squeue::Flags::ASYNC),
         };
         self.queued.push_back(entry.user_data(key as u64));
     }
@@ -207,8 +200,10 @@ fn file_entry(request: &FileRequest) -> squeue::Entry {
         } => opcode::Read::new(Fd(file.as_raw_fd()), memory.start(), *len_bytes)
             .offset(*position)
             .build(),
-        FileRequest::Allocate { file, size_bytes } => {
-            opcode::Fallocate::new(Fd(file.as_raw_fd()), *size_bytes).build()
+        FileRequest::Allocate { file, range } => {
+            opcode::Fallocate::new(Fd(file.as_raw_fd()), range.end - range.start)
+                .offset(range.start)
+                .build()
         }
         FileRequest::Fdatasync { file } => opcode::Fsync::new(Fd(file.as_raw_fd()))
             .flags(FsyncFlags::DATASYNC)

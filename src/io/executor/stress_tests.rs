@@ -253,7 +253,7 @@ fn abandoned_file_operations_finish_and_leak_nothing() {
         let path = directory.path().join("log");
         runtime.run(async {
             let file = LogFile::open(&path, OpenMode::CreateNew).await.unwrap();
-            file.allocate(600 * PAGE).await.unwrap();
+            file.allocate(0..600 * PAGE).await.unwrap();
             for page in 0..600 {
                 let position = FilePosition(page * PAGE);
                 assert!(poll_once(file.read(position, 100)).await.is_none());

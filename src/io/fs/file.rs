@@ -7,6 +7,9 @@ use super::bad_sectors::{BadSectors, is_device_error};
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
+/// XFS needs free space for the whole range of a call, even if the file has that range already.
+const ALLOCATION_STEP_BYTES: u64 = 4 * 1024 * 1024;
+
 /// An open file. If `bad_sectors` has opened it, a sector that cannot be read counts as damage.
 #[derive(Debug)]
 pub struct File(Handle, Option<Box<BadSectors>>);
@@ -71,7 +74,11 @@ impl File {
         match &self.0 {
             Handle::Real(file) => {
                 let flags = rustix::fs::FallocateFlags::empty();
-                rustix::fs::fallocate(file, flags, 0, size_bytes).map_err(io::Error::from)
+                for start in (0..size_bytes).step_by(ALLOCATION_STEP_BYTES as usize) {
+                    let len_bytes = ALLOCATION_STEP_BYTES.min(size_bytes - start);
+                    rustix::fs::fallocate(file, flags, start, len_bytes)?;
+                }
+                Ok(())
             }
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.allocate(size_bytes),

@@ -97,6 +97,8 @@ pub(super) struct Network {
     faults: NetworkFaults,
     /// The links that are down, as (sender, receiver).
     down_links: BTreeSet<(NodeId, NodeId)>,
+    /// The time that every packet to or from a far node takes, on top of its random delay.
+    distances: BTreeMap<IpAddr, Duration>,
     /// The packets with bytes that have been sent, by (sender, receiver).
     pub packet_counts: BTreeMap<(NodeId, NodeId), u64>,
 }
@@ -111,6 +113,15 @@ impl Network {
             true => self.down_links.remove(&(from, to)),
             false => self.down_links.insert((from, to)),
         };
+    }
+
+    pub fn set_distance(&mut self, node: NodeId, one_way: Duration) {
+        self.distances.insert(node.address(), one_way);
+    }
+
+    fn distance_ns(&self, ends: [IpAddr; 2]) -> u64 {
+        let distances = ends.iter().filter_map(|end| self.distances.get(end));
+        distances.sum::<Duration>().as_nanos() as u64
     }
 
     fn next(&mut self) -> u64 {
@@ -138,6 +149,11 @@ impl State {
             }
             packet => packet,
         };
+        if let Some(open) = self.network.connections.get(&connection) {
+            after_ns += self
+                .network
+                .distance_ns(open.ends.each_ref().map(|end| end.here.node.address()));
+        }
         let Some(it) = self.network.connections.get_mut(&connection) else {
             return;
         };
@@ -377,14 +393,15 @@ impl Drop for SimulatedListener {
 
 /// Connects to a listener on any node, after a simulated delay. Fails if no process listens at `peer`.
 pub(crate) async fn connect(peer: SocketAddr) -> io::Result<SimulatedStream> {
+    let here = here().expect("a node connects");
     let until_ns = {
         let world = world();
         let state = &mut *world.state.borrow_mut();
         let delay_ns = state.network.faults.delay_max.as_nanos() as u64;
-        state.now_ns + state.rng.random_range(1..=2 * delay_ns.max(1))
+        let distance_ns = state.network.distance_ns([here.node.address(), peer.ip()]);
+        state.now_ns + 2 * distance_ns + state.rng.random_range(1..=2 * delay_ns.max(1))
     };
     super::schedule::wait_until(until_ns).await;
-    let here = here().expect("a node connects");
     let world = world();
     let (waker, stream) = {
         let state = &mut *world.state.borrow_mut();

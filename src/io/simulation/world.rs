@@ -405,6 +405,12 @@ impl World {
         state.network.set_link(from, to, is_up);
     }
 
+    /// Delays every later packet to or from the node by `one_way`.
+    pub fn set_distance(&self, node: NodeId, one_way: Duration) {
+        let mut state = self.shared.state.borrow_mut();
+        state.network.set_distance(node, one_way);
+    }
+
     /// Resets all connections of the node.
     pub fn reset_connections(&self, node: NodeId) {
         self.shared.reset_connections(node);

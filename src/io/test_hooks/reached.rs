@@ -4,6 +4,10 @@
 pub enum Reached {
     /// The journal (the shard's write-ahead log) wrapped around: a block was placed at the start of its circular file.
     RingWrapped,
+    /// An ack buffer returned to the start of its file before it reached the end.
+    AckBufferWrappedEarly,
+    /// A checkpoint of few bytes had to wait for its turn.
+    CheckpointPostponed,
     /// The journal's circular file had no space for another block.
     RingFull,
     JournalBypassed,
@@ -63,8 +67,10 @@ pub enum Reached {
 }
 
 impl Reached {
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 32] = [
         Self::RingWrapped,
+        Self::AckBufferWrappedEarly,
+        Self::CheckpointPostponed,
         Self::RingFull,
         Self::JournalBypassed,
         Self::WriteBackMemoryFull,

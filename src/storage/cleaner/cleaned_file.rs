@@ -128,8 +128,9 @@ impl CleanedFile {
         let full = std::mem::replace(&mut self.open, self.pool.take(CHUNK_BYTES_MAX)).freeze();
         let end = self.written.plus(full.padded_len() as u64);
         if end > self.space {
-            self.space = self.written.plus(CLEANED_SPACE_STEP_BYTES);
-            self.file.allocate(self.space.0).await?;
+            let step = self.space.0..self.written.0 + CLEANED_SPACE_STEP_BYTES;
+            self.space = FilePosition(step.end);
+            self.file.allocate(step).await?;
         }
         self.file.write(&full, self.written).await?;
         self.written = self.written.plus(full.len() as u64);

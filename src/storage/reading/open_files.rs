@@ -546,7 +546,7 @@ mod tests {
                     let shard = shard.clone();
                     spawn_local(async move {
                         let file = shard.get(number).await.unwrap();
-                        file.allocate(4096).await.unwrap();
+                        file.allocate(0..4096).await.unwrap();
                         assert!(shard.open_count() <= LIMIT);
                     })
                 })

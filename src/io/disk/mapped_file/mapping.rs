@@ -2,11 +2,14 @@
 
 use std::ffi::c_void;
 use std::fs::File;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering, fence};
 use std::{io, ptr, slice};
+
+use rustix::fs::Advice;
 
 use super::bus_error;
 use corelog_base::model::limits::PAGE_BYTES;
@@ -97,6 +100,9 @@ impl Mapping {
 
     pub fn touch(&self, range: Range<u64>) -> io::Result<()> {
         let first = range.start - range.start % PAGE_BYTES as u64;
+        // Have evicted pages read together. The faults would read them one by one.
+        let len_bytes = NonZeroU64::new(range.end - first);
+        let _only_a_hint = rustix::fs::fadvise(&self.file, first, len_bytes, Advice::WillNeed);
         self.access(first..range.end, |start, len_bytes| {
             for at in (0..len_bytes).step_by(PAGE_BYTES) {
                 // SAFETY: the byte is mapped, and no store runs meanwhile.

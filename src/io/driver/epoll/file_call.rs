@@ -94,8 +94,9 @@ pub(super) fn perform(request: FileRequest) -> i32 {
             let room = unsafe { slice::from_raw_parts_mut(start, len_bytes as usize) };
             retry_on_intr(|| Ok(io::pread(&file, &mut *room, position)?.0.len() as i32))
         }
-        FileRequest::Allocate { file, size_bytes } => {
-            retry_on_intr(|| fs::fallocate(&file, FallocateFlags::empty(), 0, size_bytes))
+        FileRequest::Allocate { file, range } => {
+            let len_bytes = range.end - range.start;
+            retry_on_intr(|| fs::fallocate(&file, FallocateFlags::empty(), range.start, len_bytes))
                 .map(|()| 0)
         }
         // A sync is never retried. The file threads block signals, so none interrupts it.

@@ -95,7 +95,7 @@ fn a_new_length_of_a_log_file_writes_no_marks() {
         let (path, _) = broken(&disk, 5_000, 9..10);
         let direct = LogFile::open(path, OpenMode::Existing).await.unwrap();
         assert!(direct.truncate(4_700).await.is_err());
-        assert!(direct.allocate(16_384).await.is_err());
+        assert!(direct.allocate(0..16_384).await.is_err());
         assert!(fs::read(path).is_err(), "the sector was not written");
     });
 }

@@ -44,8 +44,12 @@ use crate::upkeep::segment_tables;
 use crate::upkeep::strays::Strays;
 use crate::upkeep::swapper::Swapper;
 use crate::write::intake::Intake;
+use corelog_io::executor;
 use corelog_writer::open_ring::{OpenRing, partitions_file};
 use corelog_writer::{Buffers, Writer, WriterSetup};
+
+/// How many partitions a stop checkpoints at once, so that their syncs share the file system's commits.
+const PARTITIONS_STOPPING_MAX: usize = 16;
 
 pub struct Parts {
     pub context: Rc<ShardContext>,
@@ -224,23 +228,24 @@ impl Parts {
                 tracing::warn!(%directory, %error, "the journal is not empty: the next start replays it");
             }
         }
-        for partition in self.table.all() {
-            // Wait for preallocation and deletion, which change files, and for batch validation, which may hold a transaction marker or a
-            // coordinator's batch. The wait is short, because no new request is accepted.
-            let is_quiet = |it: &HostedPartition| {
-                !it.writer().status().is_making_room
-                    && !self.retention.is_deleting(it)
-                    && !it.parked().is_checking()
-            };
-            drop(partition.until(is_quiet).await);
-            self.replies
-                .refuse_parked(&partition, &PartitionError::Stopping);
-            if let Err(error) = partition.writer().stop().await {
-                first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic())));
-            } else {
-                partition.end_deferring().await;
+        for group in self.table.all().chunks(PARTITIONS_STOPPING_MAX) {
+            let mut stops = Vec::new();
+            for partition in group.iter().cloned() {
+                // Wait for preallocation and deletion, which change files, and for batch validation, which may hold a transaction marker or a
+                // coordinator's batch. The wait is short, because no new request is accepted.
+                let is_quiet = |it: &HostedPartition| {
+                    !it.writer().status().is_making_room
+                        && !self.retention.is_deleting(it)
+                        && !it.parked().is_checking()
+                };
+                drop(partition.until(is_quiet).await);
+                self.replies
+                    .refuse_parked(&partition, &PartitionError::Stopping);
+                stops.push(executor::spawn_local(stop_partition(partition)));
             }
-            segment_tables::renew(&partition).await;
+            for stop in stops {
+                first_failure = first_failure.and(stop.await);
+            }
         }
         for partition in self.table.all() {
             // Answer long polls with the available records. An ack is still pending here only if its write failed.
@@ -248,6 +253,15 @@ impl Parts {
         }
         first_failure
     }
+}
+
+async fn stop_partition(partition: Rc<HostedPartition>) -> Result<(), String> {
+    let stopped = partition.writer().stop().await;
+    if stopped.is_ok() {
+        partition.end_deferring().await;
+    }
+    segment_tables::renew(&partition).await;
+    stopped.map_err(|error| format!("{}: {error}", partition.topic()))
 }
 
 /// Creates a writer for each log directory. Each gets a fixed share of the shard's memory, so that a slow disk cannot starve the others.

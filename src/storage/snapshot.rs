@@ -136,7 +136,9 @@ impl Snapshot {
         if let Some(index_tail) = &self.index_tail {
             index_tail.write(directory)?;
         }
-        self.epochs.write(directory)?;
+        if !matches!(LeaderEpochs::read(directory), Ok(Some(Ok(stored))) if stored == self.epochs) {
+            self.epochs.write(directory)?;
+        }
         self.aborted.write(directory)?;
         if let Some(producers) = &self.producers {
             producer_snapshot::write(directory, self.offset(), producers)?;

@@ -2,7 +2,7 @@
 //! acknowledged once they are copied into it, and reach the disk later, in large writes.
 //!
 //! ```text
-//! | free | older blocks, from the tail: being written to the journal or to segments | newest blocks, up to half the ring: waiting | head | free |
+//! | free | older blocks, from the tail: being written to the journal or to segments | newest blocks, up to half a lap: waiting | head | free |
 //! ```
 //!
 //! The file's header is updated after each block, and before freed space is reused. So after a process kill it covers all acknowledged blocks.
@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
+use crate::ack_laps::Laps;
 use crate::buffer_flush::BufferFlush;
 use crate::context::WriterContext;
 use crate::error::WriteError;
@@ -19,6 +20,7 @@ use crate::partition::OpenPartition;
 use crate::queue::WriteQueue;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::PAGE_BYTES;
+use corelog_io::clock::Monotonic;
 use corelog_io::disk::MappedFile;
 use corelog_io::event::Event;
 use corelog_io::executor;
@@ -31,8 +33,9 @@ use corelog_storage::journal::ring::{self, BlockSequence, HEADER_BYTES, Ring, Ri
 use corelog_storage::marks::Reach;
 
 /// How many bytes beyond the next block are pre-faulted for writing in one step. That is needed again whenever the kernel's writeback has
-/// write-protected the buffer's mapped pages. Acks wait for that step.
-const PREPARED_AHEAD_BYTES: u64 = 512 * 1024;
+/// write-protected the buffer's mapped pages. Acks wait for that step. It ends with the lap, because it makes the pages dirty.
+const PREPARED_AHEAD_BYTES_MAX: u64 = 512 * 1024;
+const PREPARED_AHEAD_BYTES_MIN: u64 = 16 * 1024;
 
 const HEADER: Range<u64> = 0..HEADER_BYTES;
 
@@ -52,6 +55,7 @@ pub struct AckBuffer {
     file: MappedFile,
     /// Tracks which part of the circular buffer file is in use. Its tail (the oldest block in use) is the one last stored in the file's header.
     ring: RefCell<Ring>,
+    laps: RefCell<Laps>,
     summaries: RefCell<RecentSummaries>,
     header: RefCell<Vec<u8>>,
     /// The buffered entries, starting with the oldest whose bytes are not yet in the journal or a segment. The buffer's size limits their number.
@@ -83,6 +87,7 @@ impl AckBuffer {
             flush: flush.clone(),
             file: prepared.file,
             ring: RefCell::new(prepared.ring),
+            laps: RefCell::default(),
             summaries: RefCell::default(),
             header: RefCell::default(),
             entries: RefCell::default(),
@@ -106,7 +111,11 @@ impl AckBuffer {
 
     /// The bytes of the ack buffer that are not free for reuse.
     pub fn used_bytes(&self) -> u64 {
-        self.ring.borrow().bytes_after(self.oldest_needed())
+        self.ring.borrow().bytes_after(self.oldest_needed()) - self.skipped_bytes()
+    }
+
+    fn skipped_bytes(&self) -> u64 {
+        self.laps.borrow().skipped_bytes_after(self.oldest_needed())
     }
 
     fn oldest_needed(&self) -> RingPlace {
@@ -143,11 +152,20 @@ impl AckBuffer {
 
     /// Moves the entries of `block` into the ack buffer. Returns true if it is stored, so that its entries may be acknowledged. On false, either the log
     /// directory is offline, or the flusher will soon run again and retry. Panics if the block exceeds the room.
-    pub fn store(self: &Rc<Self>, block: &mut BlockBuilder, ends: &BlockEnds) -> bool {
+    pub fn store(
+        self: &Rc<Self>,
+        block: &mut BlockBuilder,
+        ends: &BlockEnds,
+        now: Monotonic,
+    ) -> bool {
         let size_bytes = self
             .summaries
             .borrow()
             .placed_bytes(block, &self.ring.borrow());
+        let oldest = self.oldest_needed();
+        self.laps
+            .borrow_mut()
+            .before_block(&mut self.ring.borrow_mut(), oldest, size_bytes, now);
         let positions = self.ring.borrow().next_positions(size_bytes);
         if !self.is_ready(positions.clone()) {
             return false;
@@ -181,10 +199,10 @@ impl AckBuffer {
     }
 
     /// Frees the entries whose bytes have reached the journal or a segment. Then requests disk writes for the remaining entries that are followed
-    /// by more than half a buffer of newer blocks, or that a truncation or a shutdown waits for.
+    /// by more than half a lap of newer blocks, or that a truncation or a shutdown waits for.
     pub fn advance(&self) {
         self.free_written();
-        self.request_writes(self.ring.borrow().size_bytes() / 2);
+        self.request_writes((self.ring.borrow().size_bytes() + self.skipped_bytes()) / 2);
     }
 
     fn free_written(&self) {
@@ -282,12 +300,16 @@ impl AckBuffer {
             return true;
         }
         self.is_preparing.set(true);
+        let lap_end = HEADER_BYTES + self.laps.borrow().wanted_bytes();
+        let ahead_bytes = lap_end
+            .saturating_sub(positions.end)
+            .clamp(PREPARED_AHEAD_BYTES_MIN, PREPARED_AHEAD_BYTES_MAX);
         let ahead = positions.start
             ..self
                 .ring
                 .borrow()
                 .size_bytes()
-                .min(positions.end + PREPARED_AHEAD_BYTES);
+                .min(positions.end + ahead_bytes);
         let buffer = self.clone();
         executor::spawn_local(async move {
             let prepared = async {

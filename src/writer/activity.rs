@@ -1,5 +1,12 @@
-//! Tracks the partitions with recent appends. It checkpoints each of them periodically, and releases a partition's resources when the
-//! partition goes idle. Idle partitions cost nothing.
+//! Tracks the partitions with recent appends, starts their checkpoints, and releases their resources. Released partitions cost nothing.
+//!
+//! | Partition | Its checkpoint starts |
+//! |---|---|
+//! | With 4 MiB that no checkpoint covers, or idle with that much preallocated space | After `log.flush.offset.checkpoint.interval.ms` |
+//! | Any that is idle, or whose checkpoint is older than that interval | At its turn in the `checkpoint_queue`, or at once if the disk is nearly full |
+//! | The one with the most uncovered bytes | When a recovery would have to scan too much |
+//!
+//! A partition is released when it is idle and its checkpoint is current.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -8,25 +15,33 @@ use std::time::Duration;
 use futures_lite::future;
 
 use crate::caching;
+use crate::checkpoint_queue::CheckpointQueue;
 use crate::checkpointer::Checkpointer;
 use crate::context::WriterContext;
 use crate::directory::DirectoryLock;
 use crate::disk_share::DiskShare;
-use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
 use crate::partition::preparation::Spare;
+use crate::partition::{CachingMark, OpenPartition};
+use crate::queue::WriteQueue;
 use crate::schedule::Schedule;
 use crate::sealer::Sealer;
 use corelog_base::model::FilePosition;
+use corelog_base::model::limits::PREPARE_STEP_BYTES_MIN;
+use corelog_io::clock::Monotonic;
 use corelog_io::disk::OpenMode;
 use corelog_io::{executor, fs};
+use corelog_storage::appender::Urgency;
 use corelog_storage::segment::segment_name;
 
-/// After this time without an append, a partition releases its preallocated disk space, write buffers and open files.
-const IDLE_AFTER_MS: u64 = 10_000;
+/// After this time without an append, a partition is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(10);
+
+/// A checkpoint that covers or frees this much is worth its writes, and waits for no turn.
+const LARGE_CHECKPOINT_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The shortest time between two checks of whether a partition is idle or needs a checkpoint.
-const RECHECK_MS: u64 = 250;
+const RECHECK: Duration = Duration::from_millis(250);
 
 /// The most checkpoints that one shard starts in one tick. The others wait for the next tick.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
@@ -40,7 +55,9 @@ pub struct Activity {
     context: Rc<WriterContext>,
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
+    queue: Rc<WriteQueue>,
     active: Schedule,
+    queued: CheckpointQueue,
     /// An upper bound on the bytes that no checkpoint covers: their sum when `bound_recovery` last computed it, plus the bytes written since.
     uncheckpointed_bytes: Cell<u64>,
 }
@@ -50,12 +67,15 @@ impl Activity {
         context: &Rc<WriterContext>,
         checkpointer: &Rc<Checkpointer>,
         sealer: &Rc<Sealer>,
+        queue: &Rc<WriteQueue>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             checkpointer: checkpointer.clone(),
             sealer: sealer.clone(),
+            queue: queue.clone(),
             active: Schedule::new(Deadline::IdleCheck),
+            queued: CheckpointQueue::new(context),
             uncheckpointed_bytes: Cell::new(0),
         })
     }
@@ -67,8 +87,21 @@ impl Activity {
         }
     }
 
-    pub fn active(&self) -> Vec<Rc<OpenPartition>> {
-        self.active.all()
+    /// The partitions that may hold unwritten bytes or preallocated space.
+    pub fn unreleased(&self) -> Vec<Rc<OpenPartition>> {
+        let mut all = self.queued.all();
+        all.retain(|partition| !partition.places().is_active());
+        all.extend(self.active.all());
+        all
+    }
+
+    /// An equal share, for each unreleased partition, of half the space below `log.dirs.high.watermark`.
+    pub fn space_share_bytes(&self) -> u64 {
+        // A partition can be in both lists, which only makes the share smaller. Partitions are spread evenly, so assume that every shard has
+        // as many as this one.
+        let count = (self.active.count() + self.queued.count()).max(1) as u64;
+        let headroom_bytes = self.context.log_dir().guard().headroom_bytes();
+        headroom_bytes / 2 / (count * u64::from(self.context.shard_count()))
     }
 
     pub fn active_count(&self) -> usize {
@@ -80,46 +113,99 @@ impl Activity {
             .update(|before| before + bytes as u64);
     }
 
-    pub fn set_inactive(&self, partition: &OpenPartition) {
+    pub fn forget(&self, partition: &OpenPartition) {
         self.active.remove(partition);
+        self.queued.remove(partition);
     }
 
-    /// Visits the partitions that are due. Renews old checkpoints, and releases the resources of idle partitions.
+    /// Visits the partitions that are due. Starts checkpoints, and releases the resources of idle partitions.
     pub async fn maintain(&self) {
         self.bound_recovery();
         let now = self.context.clock().monotonic();
-        let interval = Duration::from_millis(self.context.config().checkpoint_interval_ms);
         let mut checkpoints_left = CHECKPOINTS_PER_TICK_MAX;
         while let Some((due, partition)) = self.active.first()
             && due <= now
             && checkpoints_left > 0
         {
-            let until_idle = Duration::from_millis(IDLE_AFTER_MS)
-                .saturating_sub(now.since(partition.appended_at()));
-            let until_old = interval.saturating_sub(now.since(partition.checkpoints().last().at));
-            let wait = until_idle.min(until_old);
-            self.active.set(
-                &partition,
-                now + wait.max(Duration::from_millis(RECHECK_MS)),
-            );
-            if caching::has_outdated_mark(&partition)
-                && let Some(lock) = partition.directory().try_lock()
-            {
-                let partition = partition.clone();
-                executor::spawn_local(async move { caching::remove_mark(&partition, &lock).await })
-                    .detach();
-            }
-            if partition.needs_checkpoint() {
-                if wait.is_zero() && partition.checkpoints().may_begin(now) {
-                    checkpoints_left -= 1;
-                    self.checkpoint_in_background(&partition);
-                }
-            } else if until_idle.is_zero()
-                && let Some(lock) = partition.directory().try_lock()
-            {
-                self.release_idle(&partition, lock).await;
-            }
+            checkpoints_left -= usize::from(self.check(&partition, now).await);
             executor::yield_if_needed().await;
+        }
+        while let Some(partition) = self.queued.first()
+            && checkpoints_left > 0
+        {
+            if partition.needs_checkpoint() && partition.checkpoints().may_begin(now) {
+                let is_disk_short = self.space_share_bytes() < PREPARE_STEP_BYTES_MIN;
+                if !is_disk_short && !self.queued.take_turn(now) {
+                    break;
+                }
+                checkpoints_left -= 1;
+                self.checkpoint_in_background(&partition);
+            } else {
+                self.dequeue(&partition);
+            }
+        }
+    }
+
+    /// Does what is due for an active partition, and schedules its next check. Returns whether a checkpoint has started.
+    async fn check(&self, partition: &Rc<OpenPartition>, now: Monotonic) -> bool {
+        let interval = Duration::from_millis(self.context.config().checkpoint_interval_ms);
+        let until_idle = IDLE_AFTER.saturating_sub(now.since(partition.appended_at()));
+        let until_old = interval.saturating_sub(now.since(partition.checkpoints().last().at));
+        let (is_idle, is_old) = (until_idle.is_zero(), until_old.is_zero());
+        let wait = until_idle.min(if is_old { interval } else { until_old });
+        self.active.set(partition, now + wait.max(RECHECK));
+        self.remove_unneeded_mark(partition, is_idle);
+        if !partition.needs_checkpoint() {
+            if is_idle && let Some(lock) = partition.directory().try_lock() {
+                self.release_idle(partition, lock).await;
+            }
+            return false;
+        }
+        if !(is_idle || is_old) || !partition.checkpoints().may_begin(now) {
+            return false;
+        }
+        let freed_bytes = if is_idle {
+            partition.preallocated_bytes()
+        } else {
+            0
+        };
+        let is_large = partition.uncheckpointed_bytes() + freed_bytes >= LARGE_CHECKPOINT_BYTES;
+        if is_large && is_old {
+            self.checkpoint_in_background(partition);
+            return true;
+        }
+        self.queued.add(partition, now);
+        if is_idle && !is_large && partition.caching_mark() == CachingMark::Absent {
+            self.active.remove(partition);
+            self.close_files(partition);
+        }
+        false
+    }
+
+    /// Removes the `write.caching` file of an idle partition, or of a topic that no longer caches. A kill then costs the replica nothing.
+    fn remove_unneeded_mark(&self, partition: &Rc<OpenPartition>, is_idle: bool) {
+        if is_idle && partition.replica().log().marks().has_cached_writes() {
+            self.queue.write_back(partition, Urgency::Background);
+        }
+        if (is_idle || !caching::is_enabled(partition))
+            && caching::is_mark_removable(partition)
+            && let Some(lock) = partition.directory().try_lock()
+        {
+            let partition = partition.clone();
+            executor::spawn_local(async move { caching::remove_mark(&partition, &lock).await })
+                .detach();
+        }
+    }
+
+    /// The partition becomes active, so that a later check releases it or queues it again.
+    fn dequeue(&self, partition: &Rc<OpenPartition>) {
+        self.queued.remove(partition);
+        self.mark_active(partition);
+    }
+
+    fn close_files(&self, partition: &OpenPartition) {
+        if !partition.preparation().is_running() {
+            self.context.files().close_log(partition.log_id());
         }
     }
 
@@ -129,14 +215,14 @@ impl Activity {
         if self.uncheckpointed_bytes.get() < limit_bytes {
             return;
         }
-        let active = self.active.all();
-        let uncovered_bytes: u64 = active
+        let unreleased = self.unreleased();
+        let uncovered_bytes: u64 = unreleased
             .iter()
             .map(|partition| partition.uncheckpointed_bytes())
             .sum();
         self.uncheckpointed_bytes.set(uncovered_bytes);
         let now = self.context.clock().monotonic();
-        let free = active.iter().filter(|partition| {
+        let free = unreleased.iter().filter(|partition| {
             partition.needs_checkpoint() && partition.checkpoints().may_begin(now)
         });
         if uncovered_bytes >= limit_bytes
@@ -148,6 +234,7 @@ impl Activity {
     }
 
     fn checkpoint_in_background(&self, partition: &Rc<OpenPartition>) {
+        self.dequeue(partition);
         let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
         executor::spawn_background(async move {
             drop(checkpointer.checkpoint(&partition).await);
@@ -168,16 +255,14 @@ impl Activity {
                 .store_indexes(partition, log.sealed().with_unstored_indexes());
             log.active().size()
         };
-        self.set_inactive(partition);
+        self.forget(partition);
         partition.assert_invariants();
         // Start both futures before any await. Their first steps, which run at once, mark the `write.caching` file and the preallocated space
         // as gone, so that a new append does not rely on either while it is being removed.
         let released = self.release_space(partition, end, &lock);
         future::zip(caching::remove_mark(partition, &lock), released).await;
         drop(lock);
-        if !partition.preparation().is_running() {
-            self.context.files().close_log(partition.log_id());
-        }
+        self.close_files(partition);
     }
 
     /// Removes the preallocated file for the next segment, and truncates the active segment to `kept`. No write in flight may extend beyond `kept`.
@@ -226,7 +311,6 @@ fn uncheckpointed_bytes_max(share: &DiskShare) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_io::clock::Monotonic;
 
     #[test]
     fn many_busy_shards_leave_as_little_for_recovery_to_scan_as_two() {

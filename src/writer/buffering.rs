@@ -101,13 +101,13 @@ impl Buffering {
                 .make_room(first.block_bytes_after(&BlockBuilder::default()))
         {
             let (mut block, mut ends) = self.next_block(first, room_bytes);
-            if !self.buffer.store(&mut block, &ends) {
+            let now = self.context.clock().monotonic();
+            if !self.buffer.store(&mut block, &ends, now) {
                 for (partition, _) in &ends {
                     self.waiting.add(partition);
                 }
                 break;
             }
-            let now = self.context.clock().monotonic();
             for (partition, end) in &ends {
                 let start_bytes = partition.replica().log().marks().buffered_bytes();
                 partition.replica_mut().log_mut().on_buffered(*end);

@@ -78,10 +78,9 @@ pub fn is_enabled(partition: &OpenPartition) -> bool {
     config.write_caching && config.flush_message_count != 1 && !partition.is_internal()
 }
 
-/// Whether the `write.caching` file can be removed: the topic no longer uses write caching, and all bytes acknowledged from memory are written.
-pub fn has_outdated_mark(partition: &OpenPartition) -> bool {
+/// Whether the `write.caching` file exists, although all bytes that were acknowledged from memory are written.
+pub fn is_mark_removable(partition: &OpenPartition) -> bool {
     partition.caching_mark() == CachingMark::Present
-        && !is_enabled(partition)
         && !partition.replica().log().marks().has_cached_writes()
 }
 
@@ -100,9 +99,9 @@ async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
     });
 }
 
-/// Removes the partition's `write.caching` file. The partition must have no acknowledged bytes that are only in memory.
+/// Removes the partition's `write.caching` file, unless acknowledged bytes are only in memory.
 pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
-    if partition.caching_mark() == CachingMark::Present {
+    if is_mark_removable(partition) {
         partition.set_caching_mark(CachingMark::Absent);
         if let Err(error) = lock.change(caching_mark::remove).await {
             tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
@@ -111,5 +110,5 @@ pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
 }
 
 pub fn may_have_mark(partition: &OpenPartition) -> bool {
-    is_enabled(partition) || has_outdated_mark(partition)
+    is_enabled(partition) || partition.caching_mark() != CachingMark::Absent
 }

@@ -96,7 +96,7 @@ impl Flusher {
 
     /// Cancels all scheduled writes and syncs of a closed partition.
     pub fn forget(&self, partition: &OpenPartition) {
-        self.activity.set_inactive(partition);
+        self.activity.forget(partition);
         self.syncer.unschedule(partition);
         self.caching.unschedule(partition);
         if let Some(buffering) = &self.buffering {

@@ -20,12 +20,15 @@
 //! After a crash: every durable batch remains, except with `write.caching`. After a power loss, every synced batch remains.
 
 mod ack_buffer;
+mod ack_laps;
 mod activity;
 mod append_memory;
 mod buffer_flush;
 mod buffering;
 mod caching;
 mod catch_up_slots;
+mod checkpoint_queue;
+mod checkpoint_turns;
 mod checkpointer;
 mod client_activity;
 mod closed_partition;

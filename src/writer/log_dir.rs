@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::catch_up_slots::CatchUpSlots;
+use crate::checkpoint_turns::CheckpointTurns;
 use crate::client_activity::ClientActivity;
 use crate::disk_guard::{DiskGuard, Room};
 use crate::paid_until::{PaidUntil, ThrottleBudgets};
@@ -33,6 +34,7 @@ struct Inner {
     space: Mutex<DirectorySpace>,
     removals: Removals,
     catch_up_slots: CatchUpSlots,
+    checkpoint_turns: CheckpointTurns,
     appended_bytes: AtomicU64,
     is_only: bool,
     rates: Arc<BrokerRates>,
@@ -81,6 +83,7 @@ impl LogDir {
                 space: Mutex::default(),
                 removals: Removals::default(),
                 catch_up_slots: CatchUpSlots::default(),
+                checkpoint_turns: CheckpointTurns::default(),
                 appended_bytes: AtomicU64::new(0),
                 is_only,
                 rates,
@@ -104,6 +107,10 @@ impl LogDir {
 
     pub fn guard(&self) -> &DiskGuard {
         &self.inner.guard
+    }
+
+    pub(crate) fn checkpoint_turns(&self) -> &CheckpointTurns {
+        &self.inner.checkpoint_turns
     }
 
     /// The usage of the directory's file system, as last measured.

@@ -227,7 +227,7 @@ impl PartitionWriter {
             let is_harmless = partition.is_closed() || !partition.has_grown();
             return if is_harmless { Ok(()) } else { Err(error) };
         }
-        if partition.places().is_active()
+        if partition.places().is_unreleased()
             && let Some(lock) = partition.directory().lock().await
         {
             self.writer.activity.release_idle(partition, lock).await;

@@ -2,7 +2,7 @@
 //!
 //! The limit covers the unused end of the active segment and the spare file for the next segment. It is the smaller of:
 //! - a quarter of the partition's log plus `BASE_BYTES`;
-//! - an equal share, among the active partitions, of half the space left below `log.dirs.high.watermark`.
+//! - an equal share, among the unreleased partitions, of half the space left below `log.dirs.high.watermark`.
 //!
 //! The second term falls to zero as the disk fills. So the disk guard refuses writes only when records fill the disk, not preallocated space.
 
@@ -43,10 +43,7 @@ impl Preallocation {
 
     pub fn limit_bytes(&self, partition: &OpenPartition) -> u64 {
         let of_log_bytes = partition.replica().log().size_bytes() / 4 + BASE_BYTES;
-        // Partitions are spread evenly, so assume that every shard has as many active partitions as this one.
-        let active_count =
-            self.activity.active_count().max(1) as u64 * u64::from(self.context.shard_count());
-        of_log_bytes.min(self.context.log_dir().guard().headroom_bytes() / 2 / active_count)
+        of_log_bytes.min(self.activity.space_share_bytes())
     }
 
     /// Measures the free disk space again, unless the last measurement leaves a wide enough margin for an allocation of `bytes`. The preallocation
@@ -73,7 +70,7 @@ impl Preallocation {
     /// Releases the preallocated space of partitions that are well above their limit. A limit falls when the disk fills, when more partitions
     /// become active, and when retention shortens a log.
     pub async fn release_excess(&self) {
-        for partition in self.activity.active() {
+        for partition in self.activity.unreleased() {
             let limit_bytes = self.limit_bytes(&partition);
             // The slack keeps a fluctuating limit from causing alternating truncations and allocations.
             let is_over =

@@ -10,6 +10,7 @@
 //!   queue           the partitions that the flusher has to visit
 //!   buffering       acknowledges bytes from the ack buffer
 //!   ack_buffer      stores and frees the blocks of that buffer, a page-cache file of acknowledged bytes that are not on disk yet
+//!   ack_laps        keeps that buffer to a small part of its file while the load is low
 //!   buffer_flush    has the ack buffer's bytes written and synced within flush.ms
 //!   journal         writes, syncs and frees the blocks of the shard's write-ahead log
 //!   segment_writer  writes a chunk to its segment
@@ -19,6 +20,7 @@
 //!   synced_ends     stores how far the segments are synced
 //!   sealer          truncates a full segment to its exact length and writes its indexes
 //!   activity        tracks a partition until it is idle
+//!   checkpoint_queue  makes checkpoints of few bytes wait for their turn
 //! reclaimer       moves the journal's bytes into synced segments, so that its blocks can be reused
 //! checkpointer    advances the recovery point, and stores the high watermark
 //! ```
@@ -110,7 +112,7 @@ impl Writer {
             .map(|journal| Reclaimer::new(&context, journal, &queue, &write_back, &syncer));
         let checkpointer = Checkpointer::new(&context, &queue, &syncer);
         let sealer = Sealer::new(&context, &checkpointer);
-        let activity = Activity::new(&context, &checkpointer, &sealer);
+        let activity = Activity::new(&context, &checkpointer, &sealer, &queue);
         let flusher = Flusher::new(
             &context,
             FlusherParts {

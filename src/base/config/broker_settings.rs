@@ -270,7 +270,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::int("log.flush.offset.checkpoint.interval.ms", "60000")
         .at_least(0)
         .ms()
-        .doc("Interval at which an active partition checkpoints its recovery point. After a crash, \
+        .doc("Interval at which a partition with 4 MiB of new records checkpoints its recovery point. \
+             A disk's other partitions share 8 checkpoints per interval. After a crash, \
              recovery scans the log from that point. A shard checkpoints earlier if recovery \
              would have to scan more than 2 GiB for it, or its share of 4 GiB for the disk."),
     Setting::boolean("log.flush.only.replica", "true").high().online().doc(

@@ -350,6 +350,11 @@ fn write_end(path: &Path, at: u64, bytes: &[u8]) -> Result<(), FileError> {
     options.create(true).write(true);
     let file = fault_point::growth(|| bad_sectors::open_with(&options, path))
         .map_err(FileError::of("open", path))?;
+    // The first `at` bytes are synced already. A quiet partition often has no new entry.
+    let found = file.metadata().map_err(FileError::of("read", path))?;
+    if bytes.is_empty() && at > 0 && found.size_bytes() == at {
+        return Ok(());
+    }
     fault_point::write_all_at(&file, bytes, at).map_err(FileError::of("write", path))?;
     fault_point::change(|| file.set_len(at + bytes.len() as u64))
         .map_err(FileError::of("truncate", path))?;

@@ -131,6 +131,18 @@ impl OffsetIndex {
             .map_or(start, |at| self.expand(self.entries[at]))
     }
 
+    /// The last batch boundary at or before `position` that this index knows.
+    pub fn boundary_at_most(&self, position: FilePosition) -> FilePosition {
+        let count = self
+            .entries
+            .partition_point(|entry| u64::from(entry.1) <= position.0);
+        FilePosition(
+            self.entries[..count]
+                .last()
+                .map_or(0, |entry| entry.1.into()),
+        )
+    }
+
     /// Drops the entries of all batches whose last offset is `offset` or higher.
     pub fn truncate_to(&mut self, offset: Offset) {
         let kept = self

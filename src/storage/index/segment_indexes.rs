@@ -100,6 +100,10 @@ impl SegmentIndexes {
         self.floor_entry(offset).position
     }
 
+    pub fn boundary_at_most(&self, position: FilePosition) -> FilePosition {
+        self.offsets.boundary_at_most(position)
+    }
+
     pub fn floor_entry(&self, offset: Offset) -> OffsetIndexEntry {
         self.offsets.lookup(offset)
     }

@@ -4,8 +4,9 @@
 //! | header | header | ... free ... | tail: oldest block | block | block | head ... free ... |
 //! ```
 //!
-//! Blocks follow each other on page boundaries. A block that does not fit before the end of the file goes to the start. The space before a
-//! new tail is reused only after a header with that tail is synced, so replay never looks for a block that was overwritten on purpose.
+//! Blocks follow each other on page boundaries. A block that does not fit before the end of the file goes to the start, and an ack
+//! buffer may return there earlier. The space before a new tail is reused only after a header with that tail is synced, so replay never
+//! looks for a block that was overwritten on purpose.
 //!
 //! The two header pages are overwritten in turn, each after the other one is synced, so that a torn write leaves one intact (see `slots`). Each has this body, little-endian:
 //!
@@ -298,6 +299,24 @@ impl Ring {
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
         let start = self.header.position_of(self.place_for(padded_bytes)).0;
         start..start + padded_bytes
+    }
+
+    /// The bytes between the start of the file's first block and the head.
+    pub fn lap_bytes(&self) -> u64 {
+        self.head.passed_bytes % self.header.capacity_bytes()
+    }
+
+    /// Moves the head to the start of the file, if a block of `size_bytes` fits before the tail. Returns how many bytes that has skipped. They
+    /// count as used until the tail has passed them.
+    pub fn wrap(&mut self, size_bytes: usize) -> Option<u64> {
+        let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
+        if self.used_bytes() + padded_bytes > self.lap_bytes() {
+            return None;
+        }
+        let skipped_bytes = self.header.capacity_bytes() - self.lap_bytes();
+        self.head.passed_bytes += skipped_bytes;
+        self.assert_invariants();
+        Some(skipped_bytes)
     }
 
     fn place_for(&self, padded_bytes: u64) -> RingPlace {

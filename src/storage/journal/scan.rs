@@ -231,11 +231,7 @@ impl ScannedRing {
         let ring = DamagedRing {
             window,
             header,
-            block_bytes_max: if ack_buffers::is_ack_buffer(&self.path) {
-                header.ack_buffer_block_bytes_max()
-            } else {
-                header.block_bytes_max()
-            },
+            is_ack_buffer: ack_buffers::is_ack_buffer(&self.path),
             is_tail_known: !matches!(self.damage, Some(RingDamage::Header | RingDamage::Foreign)),
             promised_below,
             known: known.collect(),

@@ -5,7 +5,7 @@
 //! - Each journal block that is not written yet is in flight.
 //! - Bytes are acknowledged from memory only while the partition's `write.caching` file exists.
 //! - The ack buffer (a file in the page cache) frees an entry only when the journal or the segment has its bytes.
-//! - A partition with bytes that are not in its segments yet is tracked as active, so a checkpoint will write them.
+//! - A partition with bytes that are not in its segments yet is active or waits for a checkpoint, which will write them.
 //! - The shard's count of the memory that unwritten bytes hold (write-back memory) includes the partition's share.
 //! - Only the partition's preallocation task (see `preparer`) rolls a segment for a waiting batch.
 //!
@@ -55,7 +55,7 @@ impl OpenPartition {
             "the ack buffer has freed unwritten bytes of {id}"
         );
         assert!(
-            replica.log().is_all_in_segment() || self.places.is_active(),
+            replica.log().is_all_in_segment() || self.places.is_unreleased(),
             "{id} is idle with unwritten bytes"
         );
         assert!(

@@ -34,6 +34,8 @@ pub enum Deadline {
     BufferFlush,
     /// When `flush.ms` expires for the partition's written but unsynced bytes.
     Sync,
+    /// Since when the partition waits in the `CheckpointQueue`.
+    CheckpointTurn,
     /// When a partition with recent appends is next checked for idleness.
     IdleCheck,
 }
@@ -52,6 +54,15 @@ impl Places {
     /// Whether the partition had recent appends.
     pub fn is_active(&self) -> bool {
         self.due(Deadline::IdleCheck).is_some()
+    }
+
+    pub fn awaits_checkpoint(&self) -> bool {
+        self.due(Deadline::CheckpointTurn).is_some()
+    }
+
+    /// Whether the partition may hold unwritten bytes or preallocated space.
+    pub fn is_unreleased(&self) -> bool {
+        self.is_active() || self.awaits_checkpoint()
     }
 
     /// Records that the partition is in `list`. Returns false if it already was.

@@ -367,3 +367,46 @@ fn a_stale_or_missing_buffer_is_a_loss() {
         assert_eq!(damage(), [(path.clone(), RingDamage::Missing)]);
     });
 }
+
+/// The bytes of the ack buffer's file up to the last one that was ever stored.
+fn touched_bytes() -> usize {
+    let file = fs::read(ack_buffers::path(Path::new(DATA), ShardId(0))).unwrap();
+    file.iter().rposition(|byte| *byte != 0).unwrap()
+}
+
+#[test]
+fn a_low_rate_stays_in_the_start_of_the_file_and_a_kill_loses_nothing_at_any_point_of_a_lap() {
+    for count in 200..216 {
+        TestWriter::run_buffered(async move |test| {
+            let partition = test.open("t", &[]);
+            for _ in 0..count {
+                test.tick_for(100).await;
+                test.produce(&partition, 1_000).await.unwrap();
+            }
+            assert!(touched_bytes() < 160 * 1024, "{}", touched_bytes());
+            assert_eq!(test.metrics.counter(Counter::AckBufferFull), 0);
+            test.pass(1).await;
+            let test = test.restart_after_kill().await;
+            assert_eq!(
+                stored_offsets(&test.open("t", &[])),
+                Vec::from_iter(0..count)
+            );
+        });
+    }
+}
+
+#[test]
+fn a_burst_after_a_low_rate_gets_the_whole_file() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[("segment.bytes", "100000000")]);
+        for _ in 0..100 {
+            test.tick_for(100).await;
+            test.produce(&partition, 1_000).await.unwrap();
+        }
+        for _ in 0..200 {
+            test.produce(&partition, 16_000).await.unwrap();
+        }
+        assert!(touched_bytes() as u64 > TestWriter::ACK_BUFFER_BYTES * 9 / 10);
+        assert!(test.metrics.counter(Counter::AckBufferFull) <= 1);
+    });
+}

@@ -41,7 +41,7 @@ use corelog_storage::shorthands::recover;
 const DATA: &str = "/data";
 const DIRECTORY_SUFFIX: &str = "-0";
 
-type Configs<'a> = &'a [(&'a str, &'a str)];
+pub type Configs<'a> = &'a [(&'a str, &'a str)];
 
 /// A writer under test. `D` is the handle that injects disk faults.
 pub struct TestWriter<D = TestDisk> {

@@ -63,7 +63,7 @@ struct Gap {
 pub struct DamagedRing<'a> {
     pub window: &'a mut Window,
     pub header: RingHeader,
-    pub block_bytes_max: usize,
+    pub is_ack_buffer: bool,
     /// Whether the file's header is valid, so that the oldest block still needed (the tail) is known. If not, a missing block may just have been
     /// freed, and need not be a loss.
     pub is_tail_known: bool,
@@ -171,6 +171,18 @@ impl DamagedRing<'_> {
         }
     }
 
+    /// Whether the missing block after `position` may have gone to the start of the file instead.
+    fn may_have_wrapped(&mut self, position: u64) -> Result<bool, FileError> {
+        let left_bytes = self.header.size_bytes.saturating_sub(position);
+        if !self.is_ack_buffer {
+            return Ok(left_bytes < self.header.block_bytes_max() as u64);
+        }
+        // An ack buffer can wrap anywhere, but then the damaged block is the first in the file.
+        let is_first_intact = Block::decode(self.window.at(HEADER_BYTES)?, |_| true).is_some();
+        Ok(left_bytes < self.header.ack_buffer_block_bytes_max() as u64
+            || position > HEADER_BYTES && !is_first_intact)
+    }
+
     /// Searches a gap for entries, but only where its blocks must have been. Other space holds stale entries from earlier laps of the ring.
     fn search_gap(&mut self, gap: &Gap, out: &mut Salvaged) -> Result<(), FileError> {
         let Span { blocks, positions } = &gap.span;
@@ -180,10 +192,9 @@ impl DamagedRing<'_> {
             partition: None,
             size_bytes: (first.end - first.start) + (wrapped.end - wrapped.start),
         });
-        let left_bytes = self.header.size_bytes.saturating_sub(first.start);
         let (mut area, end) = if !wrapped.is_empty() {
             (wrapped, BlockEnd::Within)
-        } else if gap.is_last && left_bytes < self.block_bytes_max as u64 {
+        } else if gap.is_last && self.may_have_wrapped(first.start)? {
             return Ok(());
         } else if gap.is_last || positions.end < positions.start {
             (first, BlockEnd::Unknown)

@@ -6,6 +6,7 @@
 
 mod deadlines;
 mod eviction;
+mod expected;
 mod invariants;
 mod restarts;
 
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::deadlines::Deadlines;
+use self::expected::Expected;
 use super::answer::{Limit, ListedTransaction, TransactionAnswer, TransactionError};
 use super::effects::{Effects, PreparedTransaction, TransactionWrite, TransactionWriteId};
 use super::pending_writes::PendingWrites;
@@ -95,6 +97,11 @@ struct Began {
 }
 
 impl Began {
+    fn at(at: Monotonic) -> Self {
+        let earlier = Duration::ZERO;
+        Self { at, earlier }
+    }
+
     fn age(self, now: Monotonic) -> Duration {
         now.since(self.at) + self.earlier
     }
@@ -126,6 +133,7 @@ pub struct Coordinator<T> {
     /// The transactional ids whose last write the log refused. Their state must be written again.
     unwritten: BTreeSet<TransactionalId>,
     writes: PendingWrites<T>,
+    expected: Expected,
     deadlines: Deadlines,
     id_bytes: usize,
     /// The total number of partitions in open transactions.
@@ -147,6 +155,7 @@ impl<T> Coordinator<T> {
             blocked_count: 0,
             unwritten: BTreeSet::new(),
             writes: PendingWrites::default(),
+            expected: Expected::default(),
             deadlines: Deadlines::default(),
             id_bytes: 0,
             partition_count: 0,
@@ -235,9 +244,13 @@ impl<T> Coordinator<T> {
             return effects.answers.push((waiting.token, Ok(self.list())));
         };
         let abort = self.replacing_abort(&waiting.request);
+        let is_recorded = self.is_recorded(&id, &waiting.request);
         let step = self.step(&id, abort.as_ref().unwrap_or(&waiting.request), time.wall);
-        if matches!(step, Step::Changed(_) | Step::Aborted) || self.unwritten.contains(&id) {
+        let has_changed = matches!(step, Step::Changed(_) | Step::Aborted);
+        if has_changed && !is_recorded || self.unwritten.contains(&id) {
             self.store(&id, time.now);
+        } else if has_changed {
+            self.account(&id, Began::at(time.now));
         }
         let reply = match step {
             Step::Unchanged(reply) => reply,
@@ -263,6 +276,25 @@ impl<T> Coordinator<T> {
             }
             _ => effects.answers.push((waiting.token, reply)),
         }
+    }
+
+    /// Whether `request` only adds partitions that the record of the ongoing transaction lists already.
+    fn is_recorded(&self, id: &TransactionalId, request: &TransactionRequest) -> bool {
+        let (
+            TransactionRequest::Add {
+                partitions, flow, ..
+            },
+            Some(Entry { transaction, .. }),
+        ) = (request, self.entries.get(id))
+        else {
+            return false;
+        };
+        let is_listed = |partition| {
+            transaction.partitions.contains(partition) || self.expected.contains(id, partition)
+        };
+        transaction.state == TransactionState::Ongoing
+            && transaction.flow == *flow
+            && partitions.iter().all(is_listed)
     }
 
     fn step(
@@ -376,11 +408,17 @@ impl<T> Coordinator<T> {
         &mut self,
         topic_name: impl Fn(TopicId) -> Option<TopicName>,
     ) -> Vec<TransactionWrite> {
-        let encode = |entry: &Entry| record::encode_value(&entry.transaction, &topic_name);
+        let encode = |id, entry: &Entry| {
+            let mut recorded = entry.transaction.clone();
+            if recorded.state == TransactionState::Ongoing {
+                recorded.partitions.extend(self.expected.of(id));
+            }
+            record::encode_value(&recorded, &topic_name)
+        };
         let writes = self.writes.take().map(|(write, id)| TransactionWrite {
             id: write,
             key: record::encode_key(id),
-            value: self.entries.get(id).map(&encode),
+            value: self.entries.get(id).map(|entry| encode(id, entry)),
         });
         writes.collect()
     }
@@ -414,6 +452,7 @@ impl<T> Coordinator<T> {
     pub fn on_markers_written(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
         let mut effects = Effects::default();
         let entry = self.entries.get_mut(id).expect("an open id never expires");
+        self.expected.replace(id, &entry.transaction.partitions);
         entry.transaction.complete(time.wall);
         self.store(id, time.now);
         let blocked = self.blocked.remove(id).unwrap_or_default();
@@ -471,6 +510,7 @@ impl<T> Coordinator<T> {
             }
         }
         self.open.remove(id);
+        self.expected.remove(id);
     }
 
     /// Whether the id's current state is committed in `__transaction_state`: no write is in flight or needs a retry.
@@ -490,8 +530,7 @@ impl<T> Coordinator<T> {
         let entry = self.entries.get_mut(id).expect("the id exists");
         entry.write = Some(self.writes.begin(id, entry.write));
         self.unwritten.remove(id);
-        let earlier = Duration::ZERO;
-        self.account(id, Began { at: now, earlier });
+        self.account(id, Began::at(now));
     }
 
     /// Updates `partition_count`, `open` and `idle` after the id's state has changed. `began` is used only if the transaction was not open before.

@@ -36,19 +36,20 @@ def test_a_percentile_is_the_value_at_its_nearest_rank():
 
 
 def test_a_quiet_partition_gets_one_record_in_each_gap():
-    records = until_s(schedule.arrivals([schedule.Topic("quiet", 300, 12)], first_within_s=16), 59.99)
-    assert collections.Counter(partition for _, _, partition in records) == dict.fromkeys(range(300), 5)
-    assert [time_s for time_s, _, partition in records if partition == 150] == pytest.approx([6, 18, 30, 42, 54])
+    records = until_s(schedule.Topic("quiet", 300, 12).arrivals(first_within_s=16), 59.99)
+    assert collections.Counter(partition for _, partition in records) == dict.fromkeys(range(300), 5)
+    assert [time_s for time_s, partition in records if partition == 150] == pytest.approx([6, 18, 30, 42, 54])
 
 
 @pytest.mark.parametrize("partitions", [14, 333, 2000])
 def test_the_main_load_reaches_every_partition_in_the_warm_up_and_then_keeps_its_rates(partitions):
     topics = schedule.main_load(partitions, hot_records_per_s=20, gap_s=partitions / 400)
-    records = until_s(schedule.arrivals(topics, first_within_s=10), 410)
-    assert records == sorted(records)
-    assert len({(topic, partition) for time_s, topic, partition in records if time_s < 10}) == partitions
-    counts = collections.Counter(topic for time_s, topic, _ in records if time_s >= 10)
-    assert counts == pytest.approx({topic.name: 400 * topic.records_per_s for topic in topics}, rel=0.1)
+    assert sum(topic.partitions for topic in topics) == partitions
+    for topic in topics:
+        records = until_s(topic.arrivals(first_within_s=10), 410)
+        assert records == sorted(records)
+        assert {partition for time_s, partition in records if time_s < 10} == set(range(topic.partitions))
+        assert sum(time_s >= 10 for time_s, _ in records) == pytest.approx(400 * topic.records_per_s, rel=0.1)
 
 
 def test_a_sleep_is_named_by_its_kernel_stack():

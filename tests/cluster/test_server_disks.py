@@ -58,5 +58,6 @@ def test_no_shard_waits_for_the_queue_or_the_file_systems_journal_of_a_busy_disk
     assert figures["shard waits for a queue slot, %"] == figures["shard waits for the file system's journal, %"] == 0
 
 
-def test_a_consumer_that_catches_up_with_small_fetches_reads_each_byte_about_once(measure):
-    assert measure("catch-up", "ext4")["disk bytes per delivered byte"] <= 1.5
+@pytest.mark.parametrize("batch_bytes", [16 << 10, 128 << 10])
+def test_a_consumer_that_catches_up_with_small_fetches_reads_each_byte_about_once(measure, batch_bytes):
+    assert measure("catch-up", "ext4", f"--shards 2 --batch-bytes {batch_bytes}")["disk bytes per delivered byte"] <= 1.5

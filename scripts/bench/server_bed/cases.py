@@ -41,25 +41,24 @@ def begin(cluster: Cluster, topics: Sequence[schedule.Topic]) -> clients.Timing:
 
 def main(cluster: Cluster) -> Figures:
     setup = cluster.setup
-    hot, *quiet = topics = schedule.main_load(setup.partitions, setup.mb_per_s * 1e6 / setup.record_bytes, setup.gap_s)
+    topics = schedule.main_load(setup.partitions, setup.mb_per_s * 1e6 / setup.record_bytes, setup.gap_s)
     timing = begin(cluster, topics)
     with clients.processes() as pool:
-        # The hot topic has a producer of its own. Its requests would otherwise carry the quiet partitions' records along.
-        producers = [pool.submit(clients.produce, cluster.bootstrap, own, setup.record_bytes, timing) for own in ([hot], quiet)]
+        producers = [pool.submit(clients.produce, cluster.bootstrap, topic, setup.record_bytes, timing) for topic in topics]
         live = [pool.submit(clients.consume, cluster.bootstrap, topic.name, timing, lags=False) for topic in topics]
         lagging = [pool.submit(clients.consume, cluster.bootstrap, topic.name, timing, lags=True) for topic in topics[:2]]
-        time.sleep(timing.measured_from_s - time.monotonic())
+        timing.await_window()
         usage = cluster.measure(setup.seconds)
-        acks_ms = producers[0].result() | producers[1].result()
+        acks_ms = [producer.result() for producer in producers]
         deliveries_ms = [group.result() for group in live]
         for group in lagging:
             group.result()
-    records = share_of_broker(sum(map(len, acks_ms.values())), setup.replicas, setup.brokers)
+    records = share_of_broker(sum(map(len, acks_ms)), setup.replicas, setup.brokers)
     return {
         **usage.figures(),
         "write factor": usage.disk.written_bytes / (records * setup.record_bytes),
-        **latency("hot ack", acks_ms.pop(hot.name)),
-        **latency("quiet ack", [value for values in acks_ms.values() for value in values]),
+        **latency("hot ack", acks_ms[0]),
+        **latency("quiet ack", [value for values in acks_ms[1:] for value in values]),
         **latency("hot end-to-end", deliveries_ms[0]),
         **latency("quiet end-to-end", [value for values in deliveries_ms[1:] for value in values]),
     }
@@ -67,13 +66,13 @@ def main(cluster: Cluster) -> Figures:
 
 def quiet(cluster: Cluster) -> Figures:
     setup = cluster.setup
-    topics = [schedule.Topic("quiet", setup.partitions, setup.gap_s)]
-    timing = begin(cluster, topics)
+    topic = schedule.Topic("quiet", setup.partitions, setup.gap_s)
+    timing = begin(cluster, [topic])
     with clients.processes() as pool:
-        producer = pool.submit(clients.produce, cluster.bootstrap, topics, setup.record_bytes, timing)
-        time.sleep(timing.measured_from_s - time.monotonic())
+        producer = pool.submit(clients.produce, cluster.bootstrap, topic, setup.record_bytes, timing)
+        timing.await_window()
         usage = cluster.measure(setup.seconds)
-        acks_ms = producer.result()["quiet"]
+        acks_ms = producer.result()
     records = share_of_broker(len(acks_ms), setup.replicas, setup.brokers)
     return {
         "writes per record": usage.disk.writes / records,
@@ -219,5 +218,5 @@ CASES = {
     # Kafka exits when its disk is full.
     "fill": Case(fill, Setup(partitions=1, disk_mib=400, mb_per_s=40), products=(CORELOG,)),
     "only-replica": Case(only_replica, Setup(warmup_s=20, seconds=15)),
-    "catch-up": Case(catch_up, Setup(partitions=60, cache_mib=64)),
+    "catch-up": Case(catch_up, Setup(partitions=60, cache_mib=64, batch_bytes=128 << 10)),
 }

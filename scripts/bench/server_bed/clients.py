@@ -6,15 +6,18 @@ import dataclasses
 import multiprocessing
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 from harness.failure import LabError
 
 from . import schedule
+from .counts import percentile
 
 CLIENTS_MAX = 16
 DELIVERY_WAIT_S = 120
+# With a higher median latency, the window would miss the writes of too many records.
+BEHIND_S_MAX = 5
 # A lagging group reads only in the last third of each period, like a job that runs on a timer.
 LAG_PERIOD_S = 30
 
@@ -35,6 +38,9 @@ class Timing:
     def end_s(self) -> float:
         return self.measured_from_s + self.seconds
 
+    def await_window(self) -> None:
+        time.sleep(max(0, self.measured_from_s - time.monotonic()))
+
 
 @contextlib.contextmanager
 def processes() -> Iterator[concurrent.futures.Executor]:
@@ -45,32 +51,36 @@ def processes() -> Iterator[concurrent.futures.Executor]:
         pool.kill_workers()
 
 
-def produce(bootstrap: str, topics: Sequence[schedule.Topic], record_bytes: int, timing: Timing) -> dict[str, list[float]]:
-    """Returns each topic's latencies after the warm-up, in ms from a record's scheduled time to its ack."""
+def produce(bootstrap: str, topic: schedule.Topic, record_bytes: int, timing: Timing) -> list[float]:
+    """Returns the latencies after the warm-up, in ms from a record's scheduled time to its ack."""
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "log_level": 0})
-    latencies_ms: dict[str, list[float]] = {topic.name: [] for topic in topics}
+    latencies_ms: list[float] = []
     errors: set[str] = set()
     value = os.urandom(record_bytes)
 
-    def send(topic: str, partition: int, due_s: float) -> None:
+    def send(partition: int, due_s: float) -> None:
         def on_delivery(error: KafkaError | None, _: Message) -> None:
             if error is not None:
                 errors.add(str(error))
             elif due_s >= timing.measured_from_s:
-                latencies_ms[topic].append(1000 * (time.monotonic() - due_s))
+                latencies_ms.append(1000 * (time.monotonic() - due_s))
 
-        producer.produce(topic, value, partition=partition, on_delivery=on_delivery)
+        producer.produce(topic.name, value, partition=partition, on_delivery=on_delivery)
 
-    for offset_s, topic, partition in schedule.arrivals(topics, timing.warmup_s * 0.8):
+    for offset_s, partition in topic.arrivals(first_within_s=0.8 * timing.warmup_s):
         if (due_s := timing.start_s + offset_s) >= timing.end_s:
             break
         producer.poll(0)
         while (wait_s := due_s - time.monotonic()) > 0:
             # librdkafka waits in whole milliseconds, and would otherwise spin.
             producer.poll(max(wait_s, 0.001))
-        send(topic, partition, due_s)
+        send(partition, due_s)
     if (unacknowledged := producer.flush(DELIVERY_WAIT_S)) or errors:
         raise LabError(f"the producer failed: {unacknowledged} records without an ack, errors {sorted(errors)}")
+    if not latencies_ms:
+        raise LabError(f"{topic.name} had no record in the window")
+    if percentile(latencies_ms, 50) > 1000 * BEHIND_S_MAX:
+        raise LabError(f"the records of {topic.name} were over {BEHIND_S_MAX} s late: the machine is too busy for this load")
     return latencies_ms
 
 

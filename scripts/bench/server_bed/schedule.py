@@ -4,7 +4,7 @@ import dataclasses
 import heapq
 import itertools
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 HOT_PARTITIONS = 8
 # The main load's other partitions: a name, their share, and their mean gap as a multiple of --gap.
@@ -24,16 +24,17 @@ class Topic:
     def records_per_s(self) -> float:
         return self.partitions / self.gap_s
 
-    def arrivals(self) -> Iterator[tuple[float, str, int]]:
-        """The time, topic and partition of each record. Every run has the same ones."""
+    def arrivals(self, first_within_s: float) -> Iterator[tuple[float, int]]:
+        """The time and partition of each record. A partition's first record costs more than later ones, so each gets one early."""
+        if not self.is_random and self.gap_s <= first_within_s:
+            return self._steady()
+        return heapq.merge(self._steady(), ((first_within_s * index / self.partitions, index) for index in range(self.partitions)))
+
+    def _steady(self) -> Iterator[tuple[float, int]]:
         choice, time_s = random.Random(self.name), 0.0
         for number in itertools.count():
-            yield time_s, self.name, choice.randrange(self.partitions) if self.is_random else number % self.partitions
+            yield time_s, choice.randrange(self.partitions) if self.is_random else number % self.partitions
             time_s += choice.expovariate(self.records_per_s) if self.is_random else 1 / self.records_per_s
-
-    def first_records(self, within_s: float) -> Iterator[tuple[float, str, int]]:
-        """One record for each partition. A partition's first record costs more than later ones, and belongs in the warm-up."""
-        return ((within_s * index / self.partitions, self.name, index) for index in range(self.partitions))
 
 
 def main_load(partitions: int, hot_records_per_s: float, gap_s: float) -> list[Topic]:
@@ -43,9 +44,3 @@ def main_load(partitions: int, hot_records_per_s: float, gap_s: float) -> list[T
     for (name, _, multiple), (start, end) in zip(QUIET_KINDS, itertools.pairwise(ends), strict=True):
         topics.append(Topic(name, end - start, multiple * gap_s, is_random=True))
     return topics
-
-
-def arrivals(topics: Sequence[Topic], first_within_s: float) -> Iterator[tuple[float, str, int]]:
-    """In the order of time. Every partition has a record within `first_within_s`."""
-    late = [topic for topic in topics if topic.is_random or topic.gap_s > first_within_s]
-    return heapq.merge(*(topic.arrivals() for topic in topics), *(topic.first_records(first_within_s) for topic in late))

@@ -71,6 +71,11 @@ pub struct Quorum {
     /// voters may be writing their votes to slow disks.
     campaign_count: u64,
     awaits_votes_until_tick: u64,
+    /// When this node last asked for votes, until it has won.
+    asked_for_votes_at_tick: Option<u64>,
+    /// A new leader's first heartbeats take as long as its votes did. Until this tick, the missing
+    /// answers do not count towards its resignation.
+    awaits_followers_until_tick: u64,
     snapshots: SnapshotTransfers,
     /// No entry after this one has deleted a topic.
     last_deletion: ImageVersion,
@@ -115,6 +120,8 @@ impl Quorum {
             campaign_at_tick: None,
             campaign_count: 0,
             awaits_votes_until_tick: 0,
+            asked_for_votes_at_tick: None,
+            awaits_followers_until_tick: 0,
             snapshots: SnapshotTransfers::default(),
             last_deletion,
             events: Vec::new(),
@@ -288,6 +295,17 @@ impl Quorum {
         {
             raft.election_elapsed = self.election_ticks;
         }
+        if raft.state == StateRole::Leader {
+            if let Some(asked_at) = self.asked_for_votes_at_tick.take() {
+                // The election timeout already allows for a round trip of half its length.
+                let round_trip_ticks = self.tick_count - asked_at;
+                self.awaits_followers_until_tick = self.tick_count
+                    + round_trip_ticks.saturating_sub(raft.election_timeout() as u64 / 2);
+            }
+            if self.tick_count < self.awaits_followers_until_tick {
+                raft.election_elapsed = 0;
+            }
+        }
         raft.tick();
     }
 
@@ -321,6 +339,7 @@ impl Quorum {
                     + self.campaign_count * self.election_ticks as u64;
                 self.awaits_votes_until_tick = self.tick_count + more_ticks.min(2 * SAVE_TICKS_MAX);
                 self.campaign_count += 1;
+                self.asked_for_votes_at_tick = Some(self.tick_count);
             }
         }
         self.saved = after.state;

@@ -24,6 +24,10 @@ struct Pair {
 }
 
 fn start(directory: DirectoryId) -> Quorum {
+    start_as(directory, QuorumRole::Observer, 1_000)
+}
+
+fn start_as(directory: DirectoryId, second_role: QuorumRole, election_timeout_ms: u64) -> Quorum {
     let member = |directory: DirectoryId, role| Member {
         node: NodeId(directory.0 as i32),
         directory,
@@ -33,7 +37,7 @@ fn start(directory: DirectoryId) -> Quorum {
     };
     let members = [
         member(LEADER, QuorumRole::Voter),
-        member(LEARNER, QuorumRole::Observer),
+        member(LEARNER, second_role),
     ];
     let snapshot = founded(
         &MetadataImage::new(ClusterId::from_bits(1)),
@@ -46,7 +50,11 @@ fn start(directory: DirectoryId) -> Quorum {
         directory,
         ..Save::of_new_directory(NodeId(directory.0 as i32)).state
     };
-    Quorum::new(&Save::of_first_snapshot(state, snapshot), image, 1_000)
+    Quorum::new(
+        &Save::of_first_snapshot(state, snapshot),
+        image,
+        election_timeout_ms,
+    )
 }
 
 /// Completes every save immediately, each with a snapshot of the applied image, and returns the messages to send.
@@ -132,6 +140,44 @@ fn a_slow_snapshot_is_sent_once_although_the_log_is_compacted_meanwhile() {
         pair.run(snapshot_ticks + 100);
         pair.assert_caught_up();
         assert_eq!(pair.snapshot_count, 1);
+    }
+}
+
+#[test]
+fn voters_whose_round_trip_exceeds_the_election_timeout_elect_a_leader_and_keep_it() {
+    const DIRECTORIES: [DirectoryId; 2] = [LEADER, LEARNER];
+    for one_way_ticks in [1, 3, 10, 20] {
+        let mut voters = DIRECTORIES.map(|directory| start_as(directory, QuorumRole::Voter, 500));
+        let mut in_flight: VecDeque<(u64, usize, RaftMessage)> = VecDeque::new();
+        let mut led_ticks = 0;
+        for tick in 0..20_000 {
+            while let Some((_, from, message)) = in_flight.pop_front_if(|(due, ..)| *due <= tick) {
+                let to: &mut Quorum = &mut voters[1 - from];
+                to.receive(DIRECTORIES[from], message).unwrap();
+            }
+            for (from, voter) in voters.iter_mut().enumerate() {
+                let mut sent = settle(voter);
+                voter.tick();
+                sent.extend(settle(voter));
+                in_flight.extend(
+                    sent.into_iter()
+                        .map(|message| (tick + one_way_ticks, from, message)),
+                );
+            }
+            led_ticks = if voters.iter().any(Quorum::leads) {
+                led_ticks + 1
+            } else {
+                0
+            };
+            if led_ticks == 200 {
+                println!(
+                    "{one_way_ticks} ticks apart: elected at tick {}",
+                    tick - 200
+                );
+                break;
+            }
+        }
+        assert_eq!(led_ticks, 200, "{one_way_ticks} ticks apart");
     }
 }
 

@@ -26,6 +26,9 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A handshake that takes this long is close to its deadline of 3 s, which shows that the listener is overloaded with handshakes.
 const SLOW_HANDSHAKE: Duration = Duration::from_millis(1500);
 
+/// The round trips for TCP, TLS and the hello, which do not count towards `SLOW_HANDSHAKE`.
+const HANDSHAKE_ROUND_TRIP_COUNT: u32 = 3;
+
 /// The permits for this node's outgoing TLS handshakes, shared by all shards. They are granted in the order of the calls.
 #[derive(Debug, Default)]
 pub(super) struct HandshakePermits {
@@ -47,13 +50,23 @@ pub(super) struct HandshakePermit {
     listener: Arc<Listener>,
     clock: Clock,
     granted_at: Monotonic,
+    round_trip: Duration,
     permits: OwnedSemaphorePermit,
+}
+
+impl HandshakePermit {
+    /// The TCP connection is open. The peer's kernel has answered, so the time until now shows the
+    /// distance and not the listener's load.
+    pub fn on_connected(&mut self) {
+        self.round_trip = self.clock.monotonic().since(self.granted_at);
+    }
 }
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
+        let slow = SLOW_HANDSHAKE + HANDSHAKE_ROUND_TRIP_COUNT * self.round_trip;
         // If two shards update `weight` at once, one update is lost, which only delays the adaptation.
-        let weight = if self.clock.monotonic().since(self.granted_at) >= SLOW_HANDSHAKE {
+        let weight = if self.clock.monotonic().since(self.granted_at) >= slow {
             HANDSHAKES_PER_LISTENER.min(2 * self.permits.num_permits() as u32)
         } else {
             self.listener
@@ -87,6 +100,7 @@ impl HandshakePermits {
             listener,
             granted_at: clock.monotonic(),
             clock,
+            round_trip: Duration::ZERO,
             permits,
         })
     }
@@ -130,6 +144,23 @@ mod tests {
                 held.clear();
                 assert!(permits.acquire(&busy).await.is_some());
             }
+        });
+    }
+
+    #[test]
+    fn a_far_listener_does_not_count_as_overloaded() {
+        run_alone(async |_| {
+            let (permits, address) = (
+                HandshakePermits::default(),
+                HostPort::parse("a:9093").unwrap(),
+            );
+            let (listener, round_trip) = (permits.listener_at(&address), Duration::from_secs(1));
+            let mut permit = permits.acquire(&address).await.unwrap();
+            corelog_io::executor::sleep(round_trip).await;
+            permit.on_connected();
+            corelog_io::executor::sleep(2 * round_trip).await;
+            drop(permit);
+            assert_eq!(listener.weight.load(Ordering::Relaxed), 0);
         });
     }
 

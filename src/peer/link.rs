@@ -15,7 +15,7 @@ use super::hello::{Hello, Target};
 use super::local::{LocalEnd, PeerEvent};
 use super::message::PeerMessage;
 
-use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, read_frame, write_frame};
+use super::stream::{SILENCE_MAX, StreamEnd, greet, read_frame, write_frame};
 use corelog_base::config::HostPort;
 use corelog_io::event::Signal;
 use corelog_io::executor::{sleep, timeout};
@@ -133,7 +133,7 @@ impl Link {
     async fn connect(&self) -> Result<Connection, ConnectFailure> {
         let mut why = ConnectFailure::Unreachable;
         for address in self.resolve().await {
-            match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
+            match timeout(SILENCE_MAX, Connection::connect(address)).await {
                 Ok(Ok(connection)) => match self
                     .local
                     .transport

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::flow::Flow;
 use super::hello::{Hello, Identity, Target};
 use super::refusal::RefusalCounts;
-use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, write_verdict};
+use super::stream::{SILENCE_MAX, StreamEnd, greet, write_verdict};
 use super::transport::PeerTransport;
 use corelog_base::config::HostPort;
 use corelog_base::metrics::ShardMetrics;
@@ -76,10 +76,12 @@ impl ShardStream {
                 .await
                 .unwrap_or_default(),
         };
-        let _permit = transport.permit_for(&to).await?;
+        let mut permit = transport.permit_for(&to).await?;
         for address in addresses {
-            if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, Connection::connect(address)).await
-            {
+            if let Ok(Ok(connection)) = timeout(SILENCE_MAX, Connection::connect(address)).await {
+                if let Some(permit) = &mut permit {
+                    permit.on_connected();
+                }
                 transport.connect(&connection, &to.host, address).await?;
                 let (mut reader, mut writer) = connection.split();
                 greet(&mut reader, &mut writer, &Hello { from, target }).await?;

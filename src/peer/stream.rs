@@ -10,10 +10,9 @@ use corelog_io::archive;
 use corelog_io::executor::timeout;
 use corelog_io::net::{Reader, Writer};
 
-/// A connection is closed if reading or writing one frame takes longer than this.
+/// A connection is closed if opening it, or reading or writing one frame, takes longer than this.
+/// That also limits the round trip between two nodes.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);
-
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why a connection ended.
 #[derive(Debug, thiserror::Error)]

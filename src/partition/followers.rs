@@ -3,19 +3,16 @@
 
 use std::time::Duration;
 
+use crate::follower_lag::FollowerLag;
 use crate::leadership::Leadership;
 use corelog_base::model::{BrokerEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::{IsrChange, Nodes};
 
-/// A follower in state `IsrStatus::Out` that lags by at most this long is *near*, and the high watermark waits for it too.
-/// Otherwise a busy leader could stay ahead of the follower forever, and the follower could never join the ISR.
-const NEAR: Duration = Duration::from_millis(50);
-
 /// The leader's view of its followers. The invariants:
 /// - Each follower is listed once, and its `answered_round` is never above `probe_round`.
-/// - Only a subscribed follower is near (see `NEAR`), so a disconnected follower in state `Out` never holds the high watermark back.
+/// - Only a subscribed follower is near (see `follower_lag`), so a disconnected follower in state `Out` never holds the high watermark back.
 /// - A proposed ISR change belongs to the current partition epoch.
 #[derive(Debug, Default)]
 pub struct Followers {
@@ -73,12 +70,11 @@ struct FollowerProgress {
     durable: Option<Offset>,
     /// How far the follower has compacted its log. Reset with each replication subscription, because the follower may lose its log between two.
     compacted_end: Offset,
-    /// The follower has every record that the leader had at this time.
-    caught_up_at: Monotonic,
-    /// The follower's next catch-up goal: the leader's durable end, and the time at which it was sampled. When the follower reaches that offset,
-    /// `caught_up_at` advances to that time.
-    goal: (Offset, Monotonic),
+    lag: FollowerLag,
+    /// The high watermark waits for this follower, so that the follower can reach it and join the ISR.
     is_near: bool,
+    /// The network's round trip to the follower. Zero until it has subscribed.
+    round_trip: Duration,
 }
 
 /// How far behind a follower is.
@@ -116,9 +112,9 @@ impl Followers {
                     answered_round: ProbeRound::default(),
                     durable: None,
                     compacted_end: Offset::ZERO,
-                    caught_up_at: now,
-                    goal: (own, now),
+                    lag: FollowerLag::new(own, now),
                     is_near: false,
+                    round_trip: Duration::ZERO,
                 });
             }
         }
@@ -247,6 +243,27 @@ impl Followers {
         }
     }
 
+    /// Records whether the leader's last batches for this follower reached the end of its log.
+    pub fn set_sent_all(&mut self, node: NodeId, id: SubscriptionId, is_sent_all: bool) {
+        if let Some(follower) = self.follower_for_subscription(node, id) {
+            follower.lag.set_sent_all(is_sent_all);
+        }
+    }
+
+    pub fn set_round_trip(&mut self, node: NodeId, id: SubscriptionId, round_trip: Duration) {
+        if let Some(follower) = self.follower_for_subscription(node, id) {
+            follower.round_trip = round_trip;
+        }
+    }
+
+    /// The longest round trip to a replica that could succeed this leader.
+    pub fn round_trip_max(&self) -> Duration {
+        let round_trips = self
+            .possible_successors()
+            .map(|follower| follower.round_trip);
+        round_trips.max().unwrap_or_default()
+    }
+
     /// Whether the leader is in contact with every replica that could succeed it.
     pub fn are_reachable(&self) -> bool {
         self.possible_successors()
@@ -293,12 +310,12 @@ impl Followers {
         let (mut joining, mut leaving) = (Vec::new(), Vec::new());
         for it in &mut self.all {
             it.compare(own, now);
-            let lag = now.since(it.caught_up_at);
+            let lag = it.lag.time(now);
             let broker_epoch = it
                 .subscription
                 .map(|id| id.broker_epoch)
                 .filter(|epoch| it.is_subscribed && nodes.serving_epoch(it.node) == Some(*epoch));
-            it.is_near = broker_epoch.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
+            it.is_near = broker_epoch.is_some() && lag <= lag_max && it.lag.is_near(now);
             match (it.status, broker_epoch) {
                 (IsrStatus::InSync, _) => leaving.extend((lag > lag_max).then_some(it.node)),
                 (_, Some(epoch)) if lag <= lag_max && it.durable >= Some(needed) => {
@@ -329,11 +346,26 @@ impl Followers {
         Some(change)
     }
 
+    /// Returns whether every follower is in the ISR, is in contact, and has the log up to its `end`.
+    /// Such followers count as caught up at `now`, as they would after a `review`.
+    pub fn renew_if_caught_up(&mut self, end: Offset, now: Monotonic) -> bool {
+        self.all.iter_mut().all(|follower| {
+            let is_caught_up = follower.status == IsrStatus::InSync
+                && follower.is_subscribed
+                && !follower.is_silent
+                && follower.durable >= Some(end);
+            if is_caught_up {
+                follower.compare(end, now);
+            }
+            is_caught_up
+        })
+    }
+
     pub fn lags(&self, own: Offset, now: Monotonic) -> impl Iterator<Item = Lag> {
         self.all.iter().map(move |it| Lag {
             node: it.node,
             offset_count: it.durable.map_or(0, |it| own.since(it).max(0) as u64),
-            time: now.since(it.caught_up_at),
+            time: it.lag.time(now),
         })
     }
 
@@ -409,182 +441,11 @@ impl Followers {
 
 impl FollowerProgress {
     fn compare(&mut self, own: Offset, now: Monotonic) {
-        let durable = self.durable.filter(|_| self.is_subscribed);
-        if let Some((_, at)) = [(own, now), self.goal]
-            .into_iter()
-            .find(|(end, _)| durable >= Some(*end))
-        {
-            (self.caught_up_at, self.goal) = (at, (own, now));
+        if let Some(durable) = self.durable.filter(|_| self.is_subscribed) {
+            self.lag.compare(durable, own, now);
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use corelog_metadata::Partition;
-
-    const OWN: Offset = Offset(10);
-
-    fn at(seconds: u64) -> Monotonic {
-        Monotonic::ZERO + Duration::from_secs(seconds)
-    }
-
-    fn subscription(number: u64) -> SubscriptionId {
-        SubscriptionId {
-            broker_epoch: BrokerEpoch(1),
-            number,
-        }
-    }
-
-    /// The followers 2 and 3 of leader 1, with the durable ends in `durable`.
-    fn followers(isr: &[i32], durable: [i64; 2]) -> Followers {
-        let state = Partition {
-            isr: isr.iter().copied().map(NodeId).collect(),
-            ..Partition::new([1, 2, 3].map(NodeId).into())
-        };
-        let mut followers = Followers::default();
-        followers.renew(
-            Leadership {
-                state: &state,
-                min_in_sync_count: 2,
-                now: at(0),
-            },
-            OWN,
-        );
-        assert_eq!(followers.committed_up_to(OWN), None);
-        for (node, durable) in (2..).zip(durable) {
-            followers.on_report(NodeId(node), subscription(1), Offset(durable), OWN, at(0));
-        }
-        followers
-    }
-
-    fn review(followers: &mut Followers, needed: i64, seconds: u64) -> Option<IsrChange> {
-        followers.review(
-            &Nodes::example(),
-            OWN,
-            Offset(needed),
-            Duration::from_secs(30),
-            at(seconds),
-        )
-    }
-
-    #[test]
-    fn the_high_watermark_is_the_lowest_durable_end_in_the_isr_and_stops_below_min_isr() {
-        assert_eq!(
-            followers(&[1, 2, 3], [8, 5]).committed_up_to(OWN),
-            Some(Offset(5))
-        );
-        assert_eq!(followers(&[1, 2], [12, 5]).committed_up_to(OWN), Some(OWN));
-        assert_eq!(followers(&[1], [10, 10]).committed_up_to(OWN), None);
-    }
-
-    #[test]
-    fn a_lagging_follower_is_awaited_until_the_controller_removes_it_from_the_isr() {
-        let mut followers = followers(&[1, 2, 3], [10, 5]);
-        assert_eq!(review(&mut followers, 5, 30), None);
-        assert_eq!(review(&mut followers, 5, 31).unwrap().leaving, [NodeId(3)]);
-        assert_eq!(followers.committed_up_to(OWN), Some(Offset(5)));
-    }
-
-    #[test]
-    fn late_messages_of_an_earlier_subscription_are_ignored() {
-        let mut followers = followers(&[1, 2, 3], [10, 5]);
-        followers.on_report(NodeId(3), subscription(2), Offset(8), OWN, at(0));
-        for late in [Offset(6), OWN] {
-            followers.on_report(NodeId(3), subscription(1), late, OWN, at(0));
-            assert_eq!(followers.committed_up_to(OWN), Some(Offset(8)));
-        }
-        followers.on_unsubscribed(NodeId(3), subscription(1));
-        assert_eq!(followers.subscribed_count(), 3);
-    }
-
-    #[test]
-    fn a_probe_round_needs_every_replica_that_may_be_elected_including_one_that_joins() {
-        let mut followers = followers(&[1, 2], [10, 5]);
-        let first = followers.begin_probe_round();
-        assert!(!followers.have_answered(first));
-        followers.on_probe_answered(NodeId(2), subscription(1), first);
-        assert!(followers.have_answered(first));
-
-        review(&mut followers, 5, 1).unwrap();
-        let second = followers.begin_probe_round();
-        followers.on_probe_answered(NodeId(2), subscription(1), second);
-        followers.on_probe_answered(NodeId(3), subscription(1), first);
-        assert!(!followers.have_answered(second));
-        followers.on_probe_answered(NodeId(3), subscription(1), second);
-        assert!(followers.have_answered(second));
-    }
-
-    #[test]
-    fn a_silent_or_absent_follower_is_unreachable_unless_it_cannot_be_elected() {
-        let mut followers = followers(&[1, 2], [10, 5]);
-        followers.on_unsubscribed(NodeId(3), subscription(1));
-        assert!(followers.are_reachable());
-        for is_silent in [true, false] {
-            followers.set_silent(NodeId(2), subscription(1), is_silent);
-            assert_eq!(followers.are_reachable(), !is_silent);
-        }
-        let state = Partition {
-            isr: vec![NodeId(1), NodeId(2)],
-            elr: vec![NodeId(3)],
-            ..Partition::new([1, 2, 3].map(NodeId).into())
-        };
-        let leadership = Leadership {
-            state: &state,
-            min_in_sync_count: 2,
-            now: at(1),
-        };
-        followers.renew(leadership, OWN);
-        assert!(!followers.are_reachable());
-    }
-
-    #[test]
-    fn the_compacted_end_needs_a_report_from_every_follower_in_its_current_subscription() {
-        let mut followers = followers(&[1, 2], [10, 10]);
-        followers.on_compacted(NodeId(2), subscription(1), Offset(8));
-        assert_eq!(followers.compacted_end(OWN), Offset::ZERO);
-        followers.on_compacted(NodeId(3), subscription(1), Offset(6));
-        assert_eq!(followers.compacted_end(OWN), Offset(6));
-        assert_eq!(followers.compacted_end(Offset(4)), Offset(4));
-        followers.on_report(NodeId(3), subscription(2), Offset(0), OWN, at(0));
-        followers.on_compacted(NodeId(3), subscription(1), Offset(6));
-        assert_eq!(followers.compacted_end(OWN), Offset::ZERO);
-    }
-
-    #[test]
-    fn a_follower_that_joins_is_waited_for_from_the_proposal_on() {
-        let mut followers = followers(&[1, 2], [10, 5]);
-        assert_eq!(review(&mut followers, 6, 1), None);
-        assert_eq!(
-            review(&mut followers, 5, 1).unwrap().joining,
-            [(NodeId(3), BrokerEpoch(1))]
-        );
-        assert_eq!(followers.committed_up_to(OWN), Some(Offset(5)));
-    }
-
-    #[test]
-    #[should_panic(expected = "listed once")]
-    fn a_follower_does_not_count_twice() {
-        let mut followers = followers(&[1, 2], [10, 10]);
-        followers.all[1].node = NodeId(2);
-        followers.assert_invariants();
-    }
-
-    #[test]
-    #[should_panic(expected = "is near")]
-    fn a_follower_that_is_gone_is_not_near() {
-        let mut followers = followers(&[1, 2], [10, 10]);
-        (followers.all[1].is_subscribed, followers.all[1].is_near) = (false, true);
-        followers.assert_invariants();
-    }
-
-    #[test]
-    #[should_panic(expected = "a proposal ends")]
-    fn a_proposal_does_not_outlive_its_epoch() {
-        let mut followers = followers(&[1, 2], [10, 10]);
-        review(&mut followers, 10, 0).unwrap();
-        followers.partition_epoch += 1;
-        followers.assert_invariants();
-    }
-}
+mod tests;

@@ -10,6 +10,7 @@ pub mod checked_batch;
 pub mod durable_end;
 pub mod fetch_waiters;
 pub mod follower;
+mod follower_lag;
 pub mod followers;
 pub mod high_watermark;
 pub mod leader;

@@ -4,6 +4,7 @@
 //! ```text
 //! follower -> leader   | frame header | Report (rkyv)   |    (a Fields frame with the FollowerStatus may come first)
 //! leader -> follower   | frame header | Delivery (rkyv) | the batches of its first item | of its second | ...
+//!                      (a Fields frame with the WindowDemand may come first)
 //! ```
 //!
 //! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
@@ -59,6 +60,35 @@ impl FollowerStatus {
             has_consumers: fields.number(Tag::HasConsumers) > 0,
             guard_level: fields.number(Tag::GuardLevel),
         }
+    }
+}
+
+/// How much flow-control window a leader needs. It sends this in tagged fields, with its first
+/// message and after each change. Leaders up to 0.5.0 send none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WindowDemand {
+    /// The window that would not slow the connection down. Never 0 in a message.
+    pub wanted_bytes: usize,
+    /// The window that unacknowledged batches occupy. The follower must not lend it to another
+    /// connection yet, even if it has granted less meanwhile.
+    pub used_bytes: usize,
+}
+
+impl WindowDemand {
+    pub fn to_fields(self) -> TaggedFields {
+        let mut fields = TaggedFields::default();
+        fields.push_number(Tag::WindowWanted, self.wanted_bytes as u64);
+        fields.push_number(Tag::WindowUsed, self.used_bytes as u64);
+        fields
+    }
+
+    pub fn of_fields(fields: &TaggedFields) -> Option<Self> {
+        let bytes = |tag| usize::try_from(fields.number(tag)).unwrap_or(usize::MAX);
+        let wanted_bytes = bytes(Tag::WindowWanted);
+        (wanted_bytes > 0).then(|| Self {
+            wanted_bytes,
+            used_bytes: bytes(Tag::WindowUsed),
+        })
     }
 }
 
@@ -151,6 +181,16 @@ mod tests {
         assert!(
             (ITEMS_PER_MESSAGE_MAX + 2) * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES
         );
+    }
+
+    #[test]
+    fn a_demand_travels_in_tagged_fields_and_may_be_absent() {
+        let demand = WindowDemand {
+            wanted_bytes: 1 << 24,
+            used_bytes: 5,
+        };
+        assert_eq!(WindowDemand::of_fields(&demand.to_fields()), Some(demand));
+        assert_eq!(WindowDemand::of_fields(&TaggedFields::default()), None);
     }
 
     #[test]

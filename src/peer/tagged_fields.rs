@@ -20,6 +20,10 @@ pub enum Tag {
     GuardLevel = 1,
     /// See `push_evicted_ends`.
     EvictedEnds = 2,
+    /// `WindowDemand::wanted_bytes`, in a leader's message to its follower.
+    WindowWanted = 3,
+    /// `WindowDemand::used_bytes`, in a leader's message to its follower.
+    WindowUsed = 4,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -25,6 +25,9 @@ pub struct SharedBudgets {
     pub(crate) transactional_producers: Total,
     pub(crate) active_indexes: Total,
     pub(crate) downloads: Total,
+    /// The replication windows that followers' connections have borrowed, and would like to borrow.
+    pub(crate) window_loans: Total,
+    pub(crate) wanted_window_loans: Total,
     /// For each log directory, by its position: the time until which scrubbing has used up its share of the disk.
     pub(crate) scrubbed_until: Arc<Mutex<BTreeMap<usize, Monotonic>>>,
     /// For each log directory: a token whose clones count the running passes of scrubbing.

@@ -14,6 +14,10 @@ use corelog_io::clock::Monotonic;
 /// If a catch-up message waits in queues for longer than this, `allowed_count` (the limit on such messages in flight) is lowered.
 const QUEUED_MAX: Duration = Duration::from_millis(1);
 
+/// On a far link, a message may wait for this part of the round trip instead. The jitter of such a
+/// link exceeds `QUEUED_MAX`, and would keep one message in flight.
+const QUEUED_PART_OF_ROUND_TRIP: u32 = 8;
+
 /// The range of the limit on catch-up messages in flight. At the maximum, they use all of catch-up's share of the flow-control window.
 const ALLOWED_COUNTS: RangeInclusive<usize> = 1..=16;
 
@@ -44,6 +48,11 @@ impl Receipts {
         self.sent_at.len() < self.allowed_count
     }
 
+    /// The shortest time that a receipt has taken. `Duration::MAX` before the first.
+    pub fn quickest(&self) -> Duration {
+        self.quickest
+    }
+
     pub fn on_sent(&mut self, now: Monotonic) {
         self.sent_at.push_back(now);
     }
@@ -58,7 +67,8 @@ impl Receipts {
                 continue;
             }
             self.judged_at = now;
-            let allowed_count = if took - self.quickest > QUEUED_MAX {
+            let queued_max = QUEUED_MAX.max(self.quickest / QUEUED_PART_OF_ROUND_TRIP);
+            let allowed_count = if took - self.quickest > queued_max {
                 self.allowed_count - 1
             } else {
                 self.allowed_count + usize::from(was_in_use)
@@ -93,6 +103,19 @@ mod tests {
         }
         let busy = (PART_TIME * PART_COUNT).div_duration_f64(free_at.since(Monotonic::ZERO));
         (busy, longest)
+    }
+
+    #[test]
+    fn the_jitter_of_a_far_link_is_no_queue() {
+        let (mut receipts, mut now) = (Receipts::default(), Monotonic::ZERO);
+        for round in 0..20 {
+            while receipts.allow_more() {
+                receipts.on_sent(now);
+            }
+            now = now + Duration::from_millis(250 + round % 5 * 3);
+            receipts.on_received(usize::MAX, now);
+        }
+        assert_eq!(receipts.allowed_count, *ALLOWED_COUNTS.end());
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Decides when a follower sends a *report* (its one kind of message to the leader), and fills in the fields that concern the whole connection.
 
-use crate::replication::window::WINDOW_BYTES_MAX;
 use corelog_peer::replication_message::{FromFollower, ITEMS_PER_MESSAGE_MAX, Report, Ticket};
 
 #[derive(Debug, Default)]
@@ -14,7 +13,7 @@ pub struct Reports {
 
 impl Reports {
     pub fn set_window_bytes(&mut self, bytes: usize) {
-        self.window_bytes = bytes.min(WINDOW_BYTES_MAX);
+        self.window_bytes = bytes;
     }
 
     /// Resets the state for a new connection. Receipts for messages that arrived on the previous connection are never sent.

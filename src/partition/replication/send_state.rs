@@ -57,6 +57,11 @@ impl SendState {
         self.priority
     }
 
+    /// Whether the last run reached what was then the end of the log.
+    pub fn has_sent_all(&self) -> bool {
+        self.next >= self.log_end
+    }
+
     /// Whether the next batches may be sent with `PriorityClass::Live` instead of as catch-up, given that the log is written up to `written`. A
     /// lagging follower gets that priority only if the high watermark waits for it (`is_awaited`).
     pub fn may_send_live(&self, written: Offset, is_awaited: bool) -> bool {

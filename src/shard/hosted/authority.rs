@@ -32,7 +32,8 @@ use corelog_io::planted::Planted;
 use corelog_partition::followers::{Followers, ProbeRound};
 use corelog_partition::leader::Leader;
 
-/// How long a request waits for a leader check. After that, the request fails with NOT_LEADER_OR_FOLLOWER or NOT_COORDINATOR.
+/// How long a request waits for a leader check, or two round trips if that is longer. After that,
+/// the request fails with NOT_LEADER_OR_FOLLOWER or NOT_COORDINATOR.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A leader check in progress: the leader has sent probes that ask its followers whether they still follow it.
@@ -110,6 +111,12 @@ impl HostedPartition {
         Ok(check)
     }
 
+    /// The longest round trip to a replica that could succeed this leader. Zero on other replicas.
+    pub fn round_trip_max(&self) -> Duration {
+        let replica = self.replica();
+        (replica.leader()).map_or(Duration::ZERO, |leader| leader.followers().round_trip_max())
+    }
+
     fn reaches_all_successors(&self) -> bool {
         !self.replication().allows_unclean_election()
             && self.with_followers(Followers::are_reachable)
@@ -149,7 +156,8 @@ impl LeaderCheck {
                 || partition.leader_epoch() != Ok(epoch)
                 || !partition.with_followers(Followers::are_reachable)
         });
-        let _late = executor::timeout(LEADER_CHECK_TIMEOUT, decided).await;
+        let timeout = LEADER_CHECK_TIMEOUT.max(2 * partition.round_trip_max());
+        let _late = executor::timeout(timeout, decided).await;
         has_passed().then_some(()).ok_or(PartitionError::NotLeader)
     }
 }

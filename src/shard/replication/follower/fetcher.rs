@@ -17,6 +17,7 @@ use crate::replication::follower::held_acks::HeldAcks;
 use crate::replication::follower::inbox::Inbox;
 use crate::replication::follower::inherited_losses::{self, InheritedLosses};
 use crate::replication::follower::subscription::Subscription;
+use crate::replication::follower::window_grant::WindowGrant;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::model::{
@@ -68,6 +69,7 @@ pub struct ReplicaFetcher {
     /// The work queue of the send task: partitions that may have something to report to the leader.
     due: Rc<PartitionQueue>,
     reports: RefCell<Reports>,
+    window: RefCell<WindowGrant>,
     held_acks: HeldAcks,
     losses: InheritedLosses,
 }
@@ -110,6 +112,12 @@ impl ReplicaFetcher {
         parts: &Rc<FetcherParts>,
         leader: LeaderShard,
     ) -> Rc<Self> {
+        let shard_bytes = context.memory().copy_bytes;
+        let window = WindowGrant::new(
+            context.budgets(),
+            shard_bytes,
+            context.of_all_shards(shard_bytes),
+        );
         Rc::new(Self {
             context: context.clone(),
             parts: parts.clone(),
@@ -117,6 +125,7 @@ impl ReplicaFetcher {
             members: RefCell::default(),
             due: Rc::default(),
             reports: RefCell::default(),
+            window: RefCell::new(window),
             held_acks: HeldAcks::default(),
             losses: InheritedLosses::default(),
         })
@@ -128,8 +137,15 @@ impl ReplicaFetcher {
         partition.streams().add(&self.due);
     }
 
-    pub fn set_window_bytes(&self, bytes: usize) {
-        self.reports.borrow_mut().set_window_bytes(bytes);
+    /// `count` is the number of leader shards that this shard follows.
+    pub fn set_connection_count(&self, count: usize) {
+        self.window.borrow_mut().set_connection_count(count);
+        self.renew_window();
+    }
+
+    fn renew_window(&self) {
+        let window_bytes = self.window.borrow_mut().renew();
+        self.reports.borrow_mut().set_window_bytes(window_bytes);
     }
 
     /// Connects to the leader, and reconnects whenever the connection ends. Completes when no partition is left.
@@ -165,6 +181,7 @@ impl ReplicaFetcher {
     async fn replicate(self: &Rc<Self>, flow: Flow) -> StreamEnd {
         let served_count = self.context.earlier_served_count();
         self.reports.borrow_mut().on_connected(served_count);
+        self.window.borrow_mut().on_connected();
         self.on_heartbeat();
         let LeaderShard {
             node, broker_epoch, ..
@@ -178,6 +195,7 @@ impl ReplicaFetcher {
                 || self.on_heartbeat(),
             )
             .await;
+        self.window.borrow_mut().on_disconnected();
         // Record a disconnect only if the connection still had partitions. Without any, this follower has closed it on purpose.
         if self
             .members
@@ -231,6 +249,7 @@ impl ReplicaFetcher {
                 self.due.enqueue(*id);
             }
         }
+        self.renew_window();
         self.reports.borrow_mut().on_heartbeat();
         self.due.wake();
     }
@@ -328,7 +347,11 @@ impl ReplicaFetcher {
         let request_bytes_max = self.context.config().request_max_bytes;
         let mut inbox = Inbox::new(inflow, self.context.pool(), request_bytes_max);
         loop {
-            let delivery = inbox.delivery().await?;
+            let (delivery, demand) = inbox.delivery().await?;
+            if let Some(demand) = demand {
+                self.window.borrow_mut().on_demand(demand);
+                self.renew_window();
+            }
             for &(ticket, item) in &delivery {
                 match item {
                     FromLeader::Truncate(truncation) => self.on_truncation(ticket, truncation),
@@ -455,133 +478,4 @@ impl ReplicaFetcher {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::test_shard::TestShard;
-    use corelog_metadata::{NodeRecord, Registration};
-    use corelog_writer::disk_guard::Room;
-
-    #[test]
-    fn a_replica_that_finds_earlier_damage_repeats_its_repair_request() {
-        TestShard::run(async |shard| {
-            let (parts, leader) = (&shard.parts, Registration::example(NodeId(2), None));
-            let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 3).await;
-            shard
-                .apply(NodeRecord::BrokerRegistered(leader).into())
-                .await;
-            shard
-                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
-                .await;
-            partition.report_damage(Offset(2), &parts.context);
-            shard
-                .change_partition(&partition, |it| {
-                    (it.leader, it.isr) = (Some(NodeId(2)), vec![NodeId(2)]);
-                    it.leader_epoch.0 += 1;
-                })
-                .await;
-
-            let leader = LeaderShard::of(&partition, &parts.context).unwrap();
-            let fetcher = ReplicaFetcher::new(
-                &parts.context,
-                &FetcherParts::new(
-                    &parts.table,
-                    &parts.replies,
-                    &parts.intake,
-                    &parts.truncations,
-                    &parts.transaction_calls,
-                ),
-                leader,
-            );
-            fetcher.add(&partition);
-            let end = partition.replica().log_end();
-            partition.replication().set_leader_epoch_end(end);
-            let asked_from = || {
-                fetcher.on_heartbeat();
-                std::iter::from_fn(|| fetcher.due.take()).find_map(|id| {
-                    match fetcher.next_item(id)? {
-                        (_, FromFollower::RequestRepair(span)) => Some(span.from),
-                        _ => None,
-                    }
-                })
-            };
-            assert_eq!([asked_from(), asked_from()], [Some(Offset(2)), None]);
-            partition.report_damage(Offset(1), &parts.context);
-            assert_eq!(asked_from(), Some(Offset(1)));
-        });
-    }
-
-    #[test]
-    fn a_follower_that_met_a_full_disk_subscribes_again_only_for_room_or_to_delete_records() {
-        TestShard::run(async |shard| {
-            let (parts, leader) = (&shard.parts, Registration::example(NodeId(2), None));
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.add_silent_follower(&partition).await;
-            let _unacknowledged = shard.produce(&partition, 10);
-            shard.pass(1).await;
-            shard
-                .apply(NodeRecord::BrokerRegistered(leader).into())
-                .await;
-            shard
-                .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
-                .await;
-            shard.elect(&partition, Some(NodeId(2))).await;
-            let leader = LeaderShard::of(&partition, &parts.context).unwrap();
-            let fetcher = ReplicaFetcher::new(
-                &parts.context,
-                &FetcherParts::new(
-                    &parts.table,
-                    &parts.replies,
-                    &parts.intake,
-                    &parts.truncations,
-                    &parts.transaction_calls,
-                ),
-                leader,
-            );
-            let subscribes = || fetcher.subscribe(partition.clone()).is_some();
-            let meet_full_disk = || {
-                partition
-                    .health()
-                    .on_replication_failure(true, parts.context.clock().monotonic())
-            };
-
-            shard.set_room(Room::Full);
-            assert!(subscribes(), "an idle partition stays in sync");
-            meet_full_disk();
-            shard.pass(60).await;
-            for leader_high_watermark in [Offset(0), Offset(1)] {
-                let subscription = fetcher.subscribe(partition.clone());
-                subscription
-                    .expect("the leader may lack the follower's high watermark")
-                    .on_leader_high_watermark(leader_high_watermark, &parts.replies);
-            }
-            assert!(!subscribes());
-            shard.elect(&partition, Some(NodeId(2))).await;
-            assert!(!subscribes(), "the same leader continues");
-            shard.set_room(Room::Reserve);
-            assert!(subscribes());
-
-            // If writes fail with a full disk although the file system reports free space, the follower retries with increasing backoff.
-            let mut attempt_count = 0;
-            for _ in 0..60 {
-                if subscribes() {
-                    attempt_count += 1;
-                    meet_full_disk();
-                }
-                shard.pass(1).await;
-            }
-            assert!((5..10).contains(&attempt_count), "{attempt_count}");
-
-            shard.set_room(Room::Full);
-            shard.pass(60).await;
-            let image = parts.context.newest_image();
-            let mut state = image.partition(partition.id()).unwrap().clone();
-            state.log_start = Offset(50);
-            for record in corelog_metadata::MetadataRecord::setting(partition.id(), &state) {
-                shard.apply(record).await;
-            }
-            assert!(subscribes());
-        });
-    }
-}
+mod tests;

@@ -75,6 +75,6 @@ impl ReplicaFetchers {
     fn share_memory(&self) {
         let all = self.all.borrow();
         all.values()
-            .for_each(|it| it.set_window_bytes(self.context.memory().copy_bytes / all.len()));
+            .for_each(|fetcher| fetcher.set_connection_count(all.len()));
     }
 }

@@ -13,7 +13,7 @@ use corelog_io::archive;
 use corelog_io::chunk::ChunkPool;
 use corelog_io::recv::RecvPool;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
-use corelog_peer::replication_message::{Delivery, FromLeader, Ticket};
+use corelog_peer::replication_message::{Delivery, FromLeader, Ticket, WindowDemand};
 use corelog_peer::{Inflow, Refusal, StreamEnd};
 use corelog_storage::replicated_run::ReplicatedRun;
 
@@ -83,9 +83,9 @@ impl Inbox {
     }
 
     /// Receives the next message. The caller must then call [`Self::batches`] once for each item that announces bytes.
-    pub async fn delivery(&mut self) -> Result<Delivery, StreamEnd> {
-        let delivery: Delivery =
-            archive::decode(&self.inflow.message().await?).map_err(Refusal::body)?;
+    pub async fn delivery(&mut self) -> Result<(Delivery, Option<WindowDemand>), StreamEnd> {
+        let (message, fields) = self.inflow.message_with_fields().await?;
+        let delivery: Delivery = archive::decode(&message).map_err(Refusal::body)?;
         let announced = delivery.iter().filter_map(|&(ticket, item)| match item {
             FromLeader::Batches {
                 size_bytes: size_bytes @ 1..,
@@ -112,7 +112,7 @@ impl Inbox {
             }
             self.announced.push_back(item);
         }
-        Ok(delivery)
+        Ok((delivery, WindowDemand::of_fields(&fields)))
     }
 
     /// Receives the batch bytes of the message's next item. Returns `None` if the run of batches is still incomplete. If the item starts a run,

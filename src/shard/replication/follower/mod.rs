@@ -5,6 +5,7 @@
 //!   fetcher        one connection: subscribes, appends received batches, acknowledges durable batches
 //!     subscription   one partition: when it may subscribe, and what it acknowledges
 //!     inherited_losses  copies the leader's loss marks before a catch-up
+//!     window_grant   how many bytes the leader may have in flight
 //!     held_acks      acknowledgements that wait for the follower's throttle
 //!     inbox          reads batches from the socket
 //!       partial_run    receives a large run of batches in place, part by part
@@ -22,3 +23,4 @@ mod inbox;
 pub(super) mod inherited_losses;
 mod partial_run;
 mod subscription;
+mod window_grant;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! review             sends the request of `next_step`; on a leader, checks the ISR and fails pending acks that cannot succeed
+//!   rotation           lets quiet partitions take turns
 //!   transfers          transfers leadership
 //!   reassignments      completes reassignments
 //!   short_replicas     handles replicas that lack the first records of a log
@@ -16,5 +17,6 @@
 mod alter_partition;
 mod reassignments;
 pub mod review;
+mod rotation;
 mod short_replicas;
 pub mod transfers;

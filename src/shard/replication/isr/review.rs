@@ -1,4 +1,5 @@
-//! Checks each replicated partition on demand and every `ROUND`. The check fails pending acks that can no longer succeed, and sends the
+//! Checks each replicated partition on demand and every `ROUND`, or less often if it is quiet.
+//! The check fails pending acks that can no longer succeed, and sends the
 //! replica's request to the controller: `request_of_open` chooses that of `next_step`, or a leader's
 //! change of the ISR or the bounds.
 
@@ -14,6 +15,7 @@ use crate::lifecycle::missing;
 use crate::partition_error::PartitionError;
 use crate::replication::follower::inherited_losses::note_missed_batches;
 use crate::replication::isr::alter_partition::AlterPartitionQueue;
+use crate::replication::isr::rotation::Rotation;
 use crate::replication::isr::transfers::LeadershipTransfers;
 use crate::replication::isr::{reassignments, short_replicas};
 use crate::replication::leader::connections::FollowerConnections;
@@ -23,11 +25,12 @@ use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_metadata::{Loss, MetadataImage, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
-use corelog_partition::recovery::action::Action;
+use corelog_partition::recovery::action::{Action, Subscribe};
 use corelog_partition::recovery::request::request_of_open;
 use corelog_partition::recovery::step::{self, Role, Step};
 use corelog_partition::recovery::wait::Wait;
 use corelog_partition::recovery::{bounds, standing};
+use corelog_writer::disk_guard::Room;
 
 const ROUND: Duration = Duration::from_millis(250);
 
@@ -39,6 +42,7 @@ pub struct IsrReview {
     follower_connections: Rc<FollowerConnections>,
     alter_partition: Rc<AlterPartitionQueue>,
     transfers: Rc<LeadershipTransfers>,
+    rotation: Rotation,
 }
 
 impl IsrReview {
@@ -57,6 +61,7 @@ impl IsrReview {
             follower_connections: follower_connections.clone(),
             alter_partition: AlterPartitionQueue::new(context),
             transfers: LeadershipTransfers::new(context, table, follower_connections),
+            rotation: Rotation::default(),
         })
     }
 
@@ -86,6 +91,12 @@ impl IsrReview {
                 .set_follower_short_of_space(self.follower_connections.is_any_short_of_space());
             let mut replicated = self.table.all();
             replicated.retain(|it| it.replication().is_replicated());
+            // A lost lease or a full disk concerns quiet partitions too.
+            let room = self.context.log_dirs().least_room(|dir| dir.room());
+            if self.context.holds_lease() && room == Room::Free {
+                self.rotation
+                    .retain_due(&mut replicated, self.context.clock().monotonic());
+            }
 
             for id in replicated
                 .iter()
@@ -148,6 +159,15 @@ impl IsrReview {
         let request = request_of_open(context.me(), state, step.request, as_leader, withdrawing);
         if request.may_have_missed_batches {
             note_missed_batches(partition, image);
+        }
+        if request.change.is_some()
+            || state.is_reassigning()
+            || !matches!(
+                step.action,
+                Action::Serve | Action::Subscribe(Subscribe::Records)
+            )
+        {
+            self.rotation.on_unsettled(partition.id());
         }
         request.change
     }
@@ -286,6 +306,7 @@ impl IsrReview {
             .for_each(|it| self.replies.refuse(it, why.clone()));
     }
 
+    /// `replicated` may lack quiet partitions, because they are fully replicated and have no lag.
     fn publish_gauges(&self, replicated: &[Rc<HostedPartition>]) {
         let (now, heard_at) = (
             self.context.clock().monotonic(),

@@ -31,17 +31,38 @@ use corelog_partition::recovery::request::Withdrawing;
 use corelog_writer::disk_guard::Room;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
-const DRAIN_MAX: Duration = Duration::from_millis(50);
+const DRAIN_MAX: Wait = Wait {
+    time: Duration::from_millis(50),
+    round_trip_count: 2,
+};
 
 /// How long a leader waits for its successor to have the whole log. It then remains leader, unless its broker is shutting down.
-const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
+const SUCCESSOR_WAIT_MAX: Wait = Wait {
+    time: Duration::from_secs(1),
+    round_trip_count: 3,
+};
 
 /// A leader that lacks the log's first records or is being removed serves this long before it transfers leadership. A failed transfer starts
 /// a new leader epoch, so without this pause a slow successor would hold back producers all the time.
 const TRANSFER_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a controlled shutdown waits for its leadership transfers.
-const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Wait = Wait {
+    time: Duration::from_secs(3),
+    round_trip_count: 6,
+};
+
+/// Lasts for `time`, or for that many round trips to the farthest follower if they take longer.
+struct Wait {
+    time: Duration,
+    round_trip_count: u32,
+}
+
+impl Wait {
+    fn at(&self, round_trip: Duration) -> Duration {
+        self.time.max(self.round_trip_count * round_trip)
+    }
+}
 
 pub struct LeadershipTransfers {
     context: Rc<ShardContext>,
@@ -101,6 +122,8 @@ impl LeadershipTransfers {
             self.begin(&partition, to);
             led.push((partition, epoch, to));
         }
+        let round_trips = led.iter().map(|(partition, ..)| partition.round_trip_max());
+        let round_trip = round_trips.max().unwrap_or_default();
         let all_done = async {
             for (partition, epoch, to) in led {
                 drop(
@@ -111,10 +134,10 @@ impl LeadershipTransfers {
                         .await,
                 );
             }
-            let _late =
-                executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_remaining_partitions()).await;
+            let drained = self.drain_remaining_partitions();
+            let _late = executor::timeout(SUCCESSOR_WAIT_MAX.at(round_trip), drained).await;
         };
-        let _late = executor::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, all_done).await;
+        let _late = executor::timeout(CONTROLLED_SHUTDOWN_TIMEOUT.at(round_trip), all_done).await;
     }
 
     /// Waits until the whole ISR has the full log of every partition that this broker still leads. The broker may have become leader again
@@ -200,7 +223,7 @@ impl LeadershipTransfers {
                 .clock()
                 .monotonic()
                 .since(leadership_transfer.since)
-                >= DRAIN_MAX;
+                >= DRAIN_MAX.at(partition.round_trip_max());
         let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
             _ if !self.is_time(partition) => return None,
@@ -333,7 +356,8 @@ impl LeadershipTransfers {
             .and_then(|it| it.leadership_transfer());
         begun.is_some_and(|it| {
             partition.is_drained()
-                || self.context.clock().monotonic().since(it.since) >= SUCCESSOR_WAIT_MAX
+                || self.context.clock().monotonic().since(it.since)
+                    >= SUCCESSOR_WAIT_MAX.at(partition.round_trip_max())
         })
     }
 
@@ -349,9 +373,12 @@ impl LeadershipTransfers {
         executor::spawn_local(async move {
             let epoch = partition.leader_epoch();
             let is_over = |it: &HostedPartition| it.leader_epoch() != epoch || it.is_drained();
-            if executor::timeout(DRAIN_MAX, partition.until(is_over))
-                .await
-                .is_err()
+            if executor::timeout(
+                DRAIN_MAX.at(partition.round_trip_max()),
+                partition.until(is_over),
+            )
+            .await
+            .is_err()
             {
                 let is_ready = |it: &_| this.ready_successor(it).is_some();
                 drop(partition.until(|it| is_over(it) || is_ready(it)).await);
@@ -376,6 +403,11 @@ mod tests {
     use corelog_base::model::{BrokerEpoch, Offset};
     use corelog_partition::followers::SubscriptionId;
 
+    const SUBSCRIPTION: SubscriptionId = SubscriptionId {
+        broker_epoch: BrokerEpoch(1),
+        number: 0,
+    };
+
     /// Creates a partition that this shard leads, with followers 2 and 3. Only follower `complete` has the last batch.
     async fn led(shard: &TestShard, name: &str, complete: i32) -> Rc<HostedPartition> {
         let partition = shard.create(name, &[]).await;
@@ -391,14 +423,10 @@ mod tests {
     }
 
     fn report(shard: &TestShard, partition: &Rc<HostedPartition>, node: i32, durable: Offset) {
-        let id = SubscriptionId {
-            broker_epoch: BrokerEpoch(1),
-            number: 0,
-        };
         let now = shard.parts.context.clock().monotonic();
         let mut replica = partition.replica_mut();
         let followers = replica.leader_mut().unwrap().followers_mut();
-        followers.on_report(NodeId(node), id, durable, Offset(1), now);
+        followers.on_report(NodeId(node), SUBSCRIPTION, durable, Offset(1), now);
         drop(replica);
         partition.writer().on_role_changed();
     }
@@ -423,7 +451,7 @@ mod tests {
                 transfers.begin(&partition, Some(NodeId(to)));
                 let image = context.newest_image();
                 let state = image.partition(partition.id()).unwrap();
-                for (time, successor) in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX]
+                for (time, successor) in [Duration::ZERO, DRAIN_MAX.time, SUCCESSOR_WAIT_MAX.time]
                     .into_iter()
                     .zip(successors)
                 {
@@ -442,6 +470,36 @@ mod tests {
     }
 
     #[test]
+    fn a_transfer_waits_for_the_round_trip_to_a_far_follower() {
+        TestShard::run(async |shard| {
+            let (context, round_trip) = (&shard.parts.context, Duration::from_secs(2));
+            for (name, successor) in [("far-successor", 3), ("near-successor", 2)] {
+                let partition = led(&shard, name, 2).await;
+                let mut leader = partition.leader_mut().unwrap();
+                leader
+                    .followers_mut()
+                    .set_round_trip(NodeId(3), SUBSCRIPTION, round_trip);
+                drop(leader);
+                let transfers = shard.parts.review.transfers();
+                transfers.begin(&partition, Some(NodeId(successor)));
+                let image = context.newest_image();
+                let state = image.partition(partition.id()).unwrap();
+                executor::sleep(round_trip).await;
+                assert_eq!(
+                    transfers.requested_change(&partition, state),
+                    None,
+                    "{name}"
+                );
+                report(&shard, &partition, 3, Offset(1));
+                assert_eq!(
+                    transfers.requested_change(&partition, state),
+                    Some(RequestedChange::TransferLeadership(NodeId(successor)))
+                );
+            }
+        });
+    }
+
+    #[test]
     fn a_stopping_broker_that_becomes_leader_again_waits_for_all_its_followers() {
         TestShard::run(async |shard| {
             let partition = led(&shard, "t", 2).await;
@@ -451,12 +509,12 @@ mod tests {
                 &shard.parts.follower_connections,
             );
             let mut left = pin!(transfers.transfer_all_for_shutdown());
-            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
+            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_err());
             shard.elect(&partition, Some(TestShard::NODE)).await;
             report(&shard, &partition, 2, Offset(1));
-            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
+            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_err());
             report(&shard, &partition, 3, Offset(1));
-            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_ok());
+            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_ok());
         });
     }
 }

@@ -210,7 +210,7 @@ impl CatchUp {
                 throttled = subscription.throttled(&self.context);
                 sender
                     .window()
-                    .set_throttle(throttled.rate_on_leader(&self.context));
+                    .set_throttle(throttled.rate_on_leader(&self.context), sender.round_trip());
             }
             let max_bytes = sender.run_bytes(priority);
             let in_memory = subscription.read_from_memory(max_bytes);

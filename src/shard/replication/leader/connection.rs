@@ -20,7 +20,9 @@ use corelog_io::{archive, executor};
 use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
 use corelog_partition::replication::window::PriorityClass;
-use corelog_peer::replication_message::{FollowerStatus, FromFollower, Report, Ticket, Truncation};
+use corelog_peer::replication_message::{
+    FollowerStatus, FromFollower, Report, Ticket, Truncation, WindowDemand,
+};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 use corelog_writer::disk_guard::Room;
 
@@ -167,7 +169,11 @@ impl FollowerConnection {
             match self.next_message() {
                 Some(Message { delivery, batches }) => {
                     self.catch_up.on_room();
-                    outflow.send(&archive::encode(&delivery), &batches).await?;
+                    let demand = self.subscriptions.sender().take_demand();
+                    let fields = demand.map(WindowDemand::to_fields).unwrap_or_default();
+                    outflow
+                        .send_with_fields(&archive::encode(&delivery), &fields, &batches)
+                        .await?;
                 }
                 None => self.subscriptions.due().wait().await,
             }

@@ -2,6 +2,7 @@
 //! follower whether it still follows. It does no I/O.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::replication::leader::outbox::{Message, Outbox, Pace};
 use corelog_base::model::Offset;
@@ -9,12 +10,9 @@ use corelog_io::clock::Monotonic;
 use corelog_partition::followers::ProbeRound;
 use corelog_partition::replication::probes::{Probed, Probes};
 use corelog_partition::replication::receipts::Receipts;
-use corelog_partition::replication::window::{PriorityClass, Window};
-use corelog_peer::replication_message::{Report, Ticket, Truncation, wants_receipt};
+use corelog_partition::replication::window::{PriorityClass, RUN_BYTES_MAX, Window};
+use corelog_peer::replication_message::{Report, Ticket, Truncation, WindowDemand, wants_receipt};
 use corelog_storage::reading::byte_run::ByteRun;
-
-/// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
-const RUN_BYTES_MAX: usize = 1024 * 1024;
 
 #[derive(Default)]
 pub struct Sender {
@@ -23,9 +21,35 @@ pub struct Sender {
     probes: Probes,
     outbox: Outbox,
     owes_heartbeat: bool,
+    accepted_at: Monotonic,
+    /// A follower reports as soon as it hears that its connection is accepted, so this takes one
+    /// round trip.
+    first_report_after: Option<Duration>,
+    sent_demand: WindowDemand,
 }
 
 impl Sender {
+    /// For a connection whose hello the leader has answered just `now`.
+    pub fn new(now: Monotonic) -> Self {
+        Self {
+            accepted_at: now,
+            ..Self::default()
+        }
+    }
+
+    /// The network's round trip to the follower. Zero before its first report.
+    pub fn round_trip(&self) -> Duration {
+        self.first_report_after
+            .unwrap_or_default()
+            .min(self.receipts.quickest())
+    }
+
+    /// The demand to send with the next message, unless the follower already knows it.
+    pub fn take_demand(&mut self) -> Option<WindowDemand> {
+        let demand = self.window.demand();
+        (std::mem::replace(&mut self.sent_demand, demand) != demand).then_some(demand)
+    }
+
     pub fn window(&self) -> &Rc<Window> {
         &self.window
     }
@@ -71,6 +95,8 @@ impl Sender {
 
     /// Applies a follower's report: its flow-control window, and its receipts for probes and catch-up messages.
     pub fn on_report(&mut self, report: &Report, now: Monotonic) {
+        self.first_report_after
+            .get_or_insert(now.since(self.accepted_at));
         self.window.grant(report.window_bytes as usize);
         let catch_up_count = self.probes.on_receipts(report.receipt_count as usize);
         self.receipts.on_received(catch_up_count, now);
@@ -139,6 +165,30 @@ mod tests {
         sender.on_heartbeat(false);
         assert_eq!(take_tickets(&mut sender), Some(Vec::new()));
         assert_eq!(take_tickets(&mut sender), None);
+    }
+
+    #[test]
+    fn the_first_report_shows_the_round_trip() {
+        let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
+        let report = Report {
+            window_bytes: 0,
+            has_clients: false,
+            receipt_count: 0,
+            items: Vec::new(),
+        };
+        let mut sender = Sender::new(at(1_000));
+        for ms in [1_250, 1_500] {
+            sender.on_report(&report, at(ms));
+            assert_eq!(sender.round_trip(), Duration::from_millis(250));
+        }
+    }
+
+    #[test]
+    fn an_idle_connection_sends_its_demand_once() {
+        let mut sender = Sender::default();
+        assert!(sender.take_demand().is_some());
+        sender.on_heartbeat(false);
+        assert_eq!(sender.take_demand(), None);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! of [`SendState`] to the partition's log and to the leader's record of its followers.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
@@ -196,13 +197,20 @@ impl Subscription {
         let now = context.clock().monotonic();
         let own = self.partition.replica().durable_end();
         self.change_followers(|followers| {
-            followers.on_report(self.follower, self.id, durable, own, now);
             if !followers.is_in_sync(self.follower) {
+                followers.set_sent_all(self.follower, self.id, self.state.has_sent_all());
                 context.reviews().enqueue(self.ticket.partition);
             }
+            followers.on_report(self.follower, self.id, durable, own, now);
         });
         replies.advance(&self.partition);
         Ok(())
+    }
+
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.change_followers(|followers| {
+            followers.set_round_trip(self.follower, self.id, round_trip)
+        });
     }
 
     pub fn on_compacted(&self, end: Offset) {

@@ -63,7 +63,7 @@ impl Subscriptions {
             room: Cell::new(Room::Free),
             pending: RefCell::default(),
             active: RefCell::default(),
-            sender: RefCell::default(),
+            sender: RefCell::new(Sender::new(context.clock().monotonic())),
             due: Rc::default(),
             known_commits: KnownCommits::new(context, replies),
         })
@@ -216,6 +216,7 @@ impl Subscriptions {
         subscription
             .acknowledge(subscription.next(), &self.context, &self.replies)
             .expect("a follower has the log up to the position of its subscription");
+        subscription.set_round_trip(self.sender().round_trip());
         subscription.send_high_watermark(&mut self.sender());
         self.pending.borrow_mut().remove(&id);
         let replaced = self.active.borrow_mut().insert(id, subscription);

@@ -46,6 +46,7 @@ impl<W> Default for FetchWaiters<W> {
 
 impl<W: WaitsForBytes> FetchWaiters<W> {
     /// Registers `poll`. Bytes committed from now on count towards the poll, up to `room_bytes` in total.
+    /// The byte that fills that room ends the poll, because a longer wait would only build a backlog.
     pub fn push(&mut self, poll: W, room_bytes: u64) {
         if self.waiting.len() >= self.sweep_at_count {
             self.waiting.retain(|waiter| !waiter.poll.is_over());
@@ -63,7 +64,8 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
         let is_done = move |waiter: &mut Waiter<W>| {
             let counted = bytes.min(waiter.room_bytes);
             waiter.room_bytes -= counted;
-            waiter.poll.is_over() || counted > 0 && waiter.poll.count(counted)
+            waiter.poll.is_over()
+                || counted > 0 && (waiter.poll.count(counted) || waiter.room_bytes == 0)
         };
         let done = self.waiting.extract_if(.., is_done);
         done.map(|waiter| waiter.poll)
@@ -127,13 +129,21 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_several_partitions_add_up_each_within_its_room() {
+    fn a_poll_ends_when_a_partition_fills_its_room_unless_it_has_none() {
+        let mut waiters = FetchWaiters::default();
+        waiters.push(Poll::lacking(1_000), 60);
+        waiters.push(Poll::lacking(1_000), 0);
+        let woken_counts = [59, 1, 5_000].map(|bytes| waiters.on_grown(bytes).count());
+        assert_eq!(woken_counts, [0, 1, 0]);
+    }
+
+    #[test]
+    fn the_bytes_of_several_partitions_add_up() {
         let poll = Poll::lacking(100);
         let (mut one, mut other) = (FetchWaiters::default(), FetchWaiters::default());
-        one.push(poll.clone(), 60);
-        other.push(poll.clone(), 60);
-        assert_eq!(one.on_grown(1_000).count(), 0);
-        assert_eq!(one.on_grown(1_000).count(), 0);
+        one.push(poll.clone(), 70);
+        other.push(poll.clone(), 70);
+        assert_eq!(one.on_grown(60).count(), 0);
         assert_eq!(other.on_grown(39).count(), 0);
         assert_eq!(other.on_grown(1).count(), 1);
         assert_eq!(one.on_grown(1).count(), 1, "it is over, and forgotten");

@@ -16,6 +16,8 @@ use crate::call::ReplyTo;
 #[derive(Debug)]
 pub struct LongPoll {
     missing_bytes: AtomicU64,
+    /// For a share fetch: how many more available records would fill its response.
+    missing_records: AtomicU64,
     reply: Mutex<Option<ReplyTo<()>>>,
     /// Whether a produce request may delay the wake-up until its other shards have appended too.
     pub(crate) may_be_held: bool,
@@ -35,6 +37,7 @@ impl LongPoll {
         assert!(missing_bytes > 0, "a long poll waits for at least one byte");
         Self {
             missing_bytes: AtomicU64::new(missing_bytes),
+            missing_records: AtomicU64::new(u64::MAX),
             reply: Mutex::new(Some(reply)),
             may_be_held: false,
         }
@@ -44,15 +47,20 @@ impl LongPoll {
         self.missing_bytes.load(Ordering::Relaxed) == 0
     }
 
+    /// Lets a backlog of `count` records end the poll too, whatever their size.
+    pub fn or_records(mut self, count: u64) -> Self {
+        *self.missing_records.get_mut() = count;
+        self
+    }
+
     /// Counts `bytes` towards the poll. Returns true if they were the last missing bytes.
     pub(crate) fn count(&self, bytes: u64) -> bool {
-        let before = self
-            .missing_bytes
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, |missing| {
-                Some(missing.saturating_sub(bytes))
-            })
-            .expect("the update closure always returns Some");
-        before > 0 && before <= bytes
+        completes(&self.missing_bytes, bytes)
+    }
+
+    /// Counts a partition's backlog. Returns true if it has the last missing records.
+    pub(crate) fn count_records(&self, count: u64) -> bool {
+        completes(&self.missing_records, count)
     }
 
     /// Ends the wait, and returns the reply address that wakes the fetch, unless it is taken already.
@@ -63,4 +71,13 @@ impl LongPoll {
             .expect("no thread panics while holding the lock")
             .take()
     }
+}
+
+fn completes(missing: &AtomicU64, found: u64) -> bool {
+    let before = missing
+        .try_update(Ordering::Relaxed, Ordering::Relaxed, |missing| {
+            Some(missing.saturating_sub(found))
+        })
+        .expect("the update closure always returns Some");
+    before > 0 && before <= found
 }

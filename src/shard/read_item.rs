@@ -20,6 +20,13 @@ pub struct ReadItem {
     pub isolation: IsolationLevel,
 }
 
+/// Whether a partition with `available_bytes` fills its `max_bytes`. Its fetch then responds even
+/// without `min_bytes`: each wait would limit the partition to one response per `max_wait_ms`.
+#[inline]
+pub fn fills(available_bytes: u64, max_bytes: usize) -> bool {
+    available_bytes >= max_bytes.max(1) as u64
+}
+
 /// Which replicas may answer a client (KIP-392).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReadClient {

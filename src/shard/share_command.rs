@@ -63,7 +63,7 @@ pub struct FetchItem {
 
 #[derive(Clone, Copy, Debug)]
 pub enum FetchMode {
-    /// Acquires nothing, and only counts the items' available bytes towards the long poll's minimum.
+    /// Acquires nothing, and only counts the items' available bytes and records towards the long poll.
     Count,
     /// Reports which items have records, without acquiring any.
     Look,

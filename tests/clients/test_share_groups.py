@@ -527,6 +527,11 @@ class TestCorelogShareGroups(BothBrokers):
     def new_broker(binary, folder):
         return Corelog(binary, folder, SETTINGS)
 
+    def test_a_backlog_that_fills_max_records_does_not_wait_for_min_bytes(self, queue, holder):
+        for _ in range(3):
+            queue.append(2)
+        assert acquired(holder.fetch(MinBytes=500_000, MaxRecords=4, MaxWaitMs=600_000)) == deliveries(range(10, 14))
+
     @pytest.mark.parametrize("other_request_count", [0, 1, 3])
     @pytest.mark.parametrize("busy", [(0, 1, 2, 3, 4, 5, 6, 7), (0, 1), (0, 2, 4, 5)], ids=["all", "neighbours", "uneven"])
     def test_the_partitions_with_records_are_served_in_turn(self, busy, other_request_count, request, admin, broker):

@@ -31,7 +31,7 @@ use corelog_base::protocol::response;
 use corelog_io::executor;
 use corelog_shard::command::{Command, ReadBounds, ReadReply, ReadRequest};
 use corelog_shard::long_poll::{self, LongPoll};
-use corelog_shard::read_item::ReadItem;
+use corelog_shard::read_item::{ReadItem, fills};
 use corelog_shard::session_watch::NewsSize;
 
 /// The bookkeeping memory of each piece (buffer slice) of a response. It is charged to the reply budget, the memory limit for unsent
@@ -159,19 +159,19 @@ impl Fetch {
             Some(session) => session.partitions.select(&context, id.version, consumer),
             None => Selection::of_request(&context, id.version, consumer, request.topics),
         };
-        let room_bytes = match &session {
-            Some(session) => session.partitions.room_bytes(),
-            None => selection.room_bytes(),
+        let is_empty = match &session {
+            Some(session) => session.partitions.count() == 0,
+            None => selection.asked.is_empty(),
         };
         let asked_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let quota_bytes = context.throttle.fetch_bytes_max(&context.shard);
         let asked_bytes = asked_bytes.min(quota_bytes.unwrap_or(usize::MAX));
         let response_bytes_max = asked_bytes.min(context.config().fetch_max_bytes);
         let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-        let min_bytes = if selection.has_refusal() || max_wait.is_zero() {
+        let min_bytes = if is_empty || selection.has_refusal() || max_wait.is_zero() {
             0
         } else {
-            min_bytes(request.min_bytes, response_bytes_max, room_bytes)
+            min_bytes(request.min_bytes, response_bytes_max)
         };
         let is_watched = session.is_none() && context.is_tailing.get() && min_bytes > 0;
         let sessionless = is_watched
@@ -348,13 +348,17 @@ impl Fetch {
             && !self.selection.has_refusal()
     }
 
-    /// Whether to respond without waiting: `min_bytes` are available, or a partition has a result that the client must see at once.
+    /// Whether to respond without waiting: `min_bytes` are available, a partition fills its
+    /// `max_bytes`, or a partition has a result that the client must see at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
         // Any returned records are enough, because a shard returns records only if they reach `min_bytes`.
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
-        is_urgent(answers) || has_records || counted_bytes >= self.enough_bytes()
+        let is_filled = self.selection.asked.iter().zip(answers).any(|(item, answer)| {
+            matches!(answer, Some(Ok(done)) if fills(done.unread.bytes, item.max_bytes))
+        });
+        is_urgent(answers) || has_records || is_filled || counted_bytes >= self.enough_bytes()
     }
 
     /// `min_bytes`, capped at the bytes that this fetch may read.
@@ -362,8 +366,8 @@ impl Fetch {
         self.min_bytes.min(self.max_bytes.max(1) as u64)
     }
 
-    /// The long poll. Completes when the partitions together have `min_bytes`, a partition can no longer be read, `max_wait` expires, or
-    /// `ended` completes. Returns the time waited.
+    /// The long poll. Completes when the partitions together have `min_bytes`, a partition fills its
+    /// `max_bytes` or can no longer be read, `max_wait` expires, or `ended` completes. Returns the time waited.
     async fn wait_for_data(&mut self, ended: impl Future<Output = ()>) -> Duration {
         let shard = self.context.shard.clone();
         let _waiting = WaitingFetch::new(shard.metrics().clone());
@@ -505,11 +509,10 @@ fn watches<'a>(
     }
 }
 
-/// Caps the request's `min_bytes` at the response's `max_bytes` and at `room_bytes`, the sum of all `partition_max_bytes`. So a fetch never
-/// waits for more bytes than its response can hold.
-fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
+/// Caps the request's `min_bytes`, so that a fetch never waits for more than its response can hold.
+fn min_bytes(asked_min_bytes: i32, max_bytes: usize) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
-    min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
+    min_bytes.min(max_bytes.max(1) as u64)
 }
 
 /// Counts a fetch in the `FetchesWaiting` gauge until dropped, so the gauge stays correct if the client disconnects during the wait.
@@ -536,11 +539,10 @@ mod tests {
 
     #[test]
     fn min_bytes_is_capped_at_what_fits_in_the_response() {
-        assert_eq!(min_bytes(1_000, 600, 4_000), 600);
-        assert_eq!(min_bytes(1_000, 4_000, 600), 600);
-        assert_eq!(min_bytes(1_000, 0, 1), 1);
-        assert_eq!(min_bytes(-1, 4_000, 300), 0);
-        assert_eq!(min_bytes(1, 4_000, 300), 1);
+        assert_eq!(min_bytes(1_000, 600), 600);
+        assert_eq!(min_bytes(1_000, 0), 1);
+        assert_eq!(min_bytes(-1, 4_000), 0);
+        assert_eq!(min_bytes(1, 4_000), 1);
     }
 
     #[test]

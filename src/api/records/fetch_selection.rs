@@ -175,16 +175,4 @@ impl Selection {
         let topics = self.topics.iter();
         fetch_response::head_bytes_max(topics.map(|topic| (topic.name.len(), topic.slots.len())))
     }
-
-    /// The most bytes that can count towards the fetch's `min_bytes`: the sum of the selected partitions' `max_bytes`, each at least 1.
-    pub fn room_bytes(&self) -> u64 {
-        let rooms = self.asked.iter().map(|item| room_bytes(item.max_bytes));
-        rooms.sum()
-    }
-}
-
-/// The most bytes that one partition can count towards the fetch's `min_bytes`. This is at least 1 even if `max_bytes` is 0, because a
-/// first batch is sent whatever its size.
-pub fn room_bytes(max_bytes: usize) -> u64 {
-    max_bytes.max(1) as u64
 }

@@ -25,7 +25,7 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 use kafka_protocol::protocol::StrBytes;
 use slab::Slab;
 
-use super::fetch_selection::{Consumer, Position, Selection, room_bytes};
+use super::fetch_selection::{Consumer, Position, Selection};
 use super::fetch_watches::Watches;
 use crate::context::ApiContext;
 use crate::owners::Few;
@@ -94,7 +94,6 @@ pub struct SessionPartitions {
     fully_checked_at: Monotonic,
     /// The ACL table under which the partitions were last authorized. If it changes, the next fetch reads and authorizes all partitions again.
     acls: Weak<Acls>,
-    room_bytes: u64,
     memory_bytes: usize,
 }
 
@@ -131,7 +130,6 @@ impl SessionPartitions {
             changes: SessionChanges::default(),
             fully_checked_at: now,
             acls: Weak::new(),
-            room_bytes: 0,
             memory_bytes: 0,
         }
     }
@@ -144,11 +142,6 @@ impl SessionPartitions {
     pub fn memory_bytes(&self) -> usize {
         let vacant_count = self.entries.capacity().saturating_sub(2 * self.count() + 4);
         self.memory_bytes + vacant_count * size_of::<Entry>()
-    }
-
-    /// The most bytes that can count towards a fetch's `min_bytes`: the sum of `max_bytes` over all partitions of the session, each at least 1.
-    pub fn room_bytes(&self) -> u64 {
-        self.room_bytes
     }
 
     /// Starts a fetch: adds or updates the partitions that `request` names, and then removes those in its `forgotten_topics_data`.
@@ -255,7 +248,6 @@ impl SessionPartitions {
         let slot = self.keys.entry((topic.clone(), position.index));
         let key = *slot.or_insert_with(|| {
             self.next_rank += 1;
-            self.room_bytes += room_bytes(position.max_bytes);
             self.memory_bytes += entry_bytes(&topic.name);
             self.entries.insert(Entry {
                 topic: topic.clone(),
@@ -266,8 +258,6 @@ impl SessionPartitions {
             })
         });
         let entry = &mut self.entries[key];
-        self.room_bytes -= room_bytes(entry.position.max_bytes);
-        self.room_bytes += room_bytes(position.max_bytes);
         let before = std::mem::replace(&mut entry.position, position);
         if !position.differs_only_in_offset(before) {
             entry.watch = None;
@@ -283,7 +273,6 @@ impl SessionPartitions {
         if let Some(key) = self.keys.remove(&(topic.clone(), index)) {
             let entry = self.entries.remove(key);
             self.active.remove(&entry.rank);
-            self.room_bytes -= room_bytes(entry.position.max_bytes);
             self.memory_bytes -= entry_bytes(&topic.name);
         }
     }

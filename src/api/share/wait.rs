@@ -64,14 +64,12 @@ impl RecordWait<'_> {
         for attempt in 1.. {
             let (reply, woken) = shard.router().open_call();
             let is_counting = std::mem::take(&mut counts_first);
-            let poll = Arc::new(LongPoll::new(
-                if is_counting {
-                    self.limits.min_bytes
-                } else {
-                    1
-                },
-                reply,
-            ));
+            let poll = Arc::new(if is_counting {
+                LongPoll::new(self.limits.min_bytes, reply)
+                    .or_records(self.limits.record_count as u64)
+            } else {
+                LongPoll::new(1, reply)
+            });
             if self.attempt(is_counting, &Arc::downgrade(&poll)).await {
                 return;
             }

@@ -1,6 +1,7 @@
 //! Counts the bytes that the partitions of a fetch have available, before anything is read.
 
 use crate::command::ReadBounds;
+use crate::read_item::fills;
 use corelog_storage::log::Ahead;
 
 /// The running total of the bytes that a fetch's partitions have available.
@@ -8,7 +9,8 @@ pub struct Count {
     bounds: ReadBounds,
     min_bytes: u64,
     found_bytes: u64,
-    is_refused: bool,
+    /// Whether a partition has an error, or fills its `max_bytes`.
+    is_due: bool,
     /// An upper bound on the size of all available records. `None` if a partition may have more than its own `max_bytes`.
     total_bytes: Option<u64>,
 }
@@ -19,14 +21,14 @@ impl Count {
             bounds,
             min_bytes,
             found_bytes: 0,
-            is_refused: false,
+            is_due: false,
             total_bytes: Some(0),
         }
     }
 
     /// Records that a partition has an error to report, so the fetch is answered without waiting for `min_bytes`.
     pub fn add_refusal(&mut self) {
-        self.is_refused = true;
+        self.is_due = true;
     }
 
     /// Whether an estimate of a partition's available bytes is good enough for `min_bytes`. An estimate may be too high by one index interval.
@@ -35,7 +37,9 @@ impl Count {
     }
 
     pub fn add(&mut self, ahead: Ahead, max_bytes: usize) {
-        self.found_bytes += counted_bytes(ahead, max_bytes);
+        let bytes = counted_bytes(ahead, max_bytes);
+        self.found_bytes += bytes;
+        self.is_due |= fills(bytes, max_bytes);
         self.total_bytes = match ahead {
             Ahead::Bytes(bytes) if bytes <= max_bytes as u64 => {
                 self.total_bytes.map(|before| before + bytes)
@@ -45,7 +49,7 @@ impl Count {
     }
 
     fn is_enough(&self) -> bool {
-        self.is_refused || self.found_bytes >= self.min_bytes
+        self.is_due || self.found_bytes >= self.min_bytes
     }
 
     fn exceeds_share(&self, share_bytes: usize) -> bool {
@@ -88,9 +92,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_counts_up_to_its_max_bytes_and_an_error_satisfies_min_bytes() {
+    fn a_partition_that_fills_its_max_bytes_satisfies_min_bytes() {
+        for backlog in [Ahead::Bytes(99), Ahead::Bytes(500), Ahead::OlderSegment] {
+            let mut count = Count::new(ReadBounds::Whole { max_bytes: 1_000 }, 1_000);
+            count.add(Ahead::Bytes(0), 0);
+            assert!(!count.is_to_be_read());
+            count.add(backlog, 99);
+            assert!(count.is_to_be_read(), "{backlog:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_satisfies_min_bytes() {
         let mut count = Count::new(ReadBounds::Whole { max_bytes: 1_000 }, 100);
-        count.add(Ahead::Bytes(500), 99);
+        count.add(Ahead::Bytes(98), 99);
         assert!(!count.is_to_be_read());
         count.add_refusal();
         assert!(count.is_decided() && count.is_to_be_read());

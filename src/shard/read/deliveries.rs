@@ -107,7 +107,8 @@ impl Deliveries {
         }
         let is_waiting = delivered.poll.strong_count() > 0;
         let mut poll = DataWaiter::Poll(delivered.poll);
-        let has_enough = poll.count(delivered.new_bytes) || poll.is_over();
+        let has_enough =
+            poll.count(delivered.new_bytes) || poll.is_over() || delivered.room_bytes == 0;
         if delivered.is_open {
             (self.context.cache()).on_tail_read(delivered.new_bytes as usize);
             self.context.disk().on_served();

@@ -15,7 +15,7 @@ use crate::read::count::counted_bytes;
 use crate::read::deliveries::Deliveries;
 use crate::read::position::check_position;
 use crate::read::remote_cursors::{RemoteCursors, Supply};
-use crate::read_item::ReadItem;
+use crate::read_item::{ReadItem, fills};
 use crate::session_watch::Watch;
 use corelog_io::executor;
 use corelog_io::work_meter::spawn_metered;
@@ -51,7 +51,8 @@ impl Polls {
         })
     }
 
-    /// Registers `poll`. It wakes when all shards together have counted enough bytes, or a partition's read would fail, diverge or be redirected.
+    /// Registers `poll`. It wakes when all shards together have counted enough bytes, a partition
+    /// fills its `max_bytes`, or a partition's read would fail, diverge or be redirected.
     pub fn await_data(self: &Rc<Self>, items: Vec<ReadItem>, poll: Weak<LongPoll>) {
         let mut waiter = DataWaiter::Poll(poll);
         if items.len() <= READ_ITEMS_PER_SLICE {
@@ -132,15 +133,11 @@ impl Polls {
                         counted_bytes(replica.ahead(offset, item.isolation), item.max_bytes)
                     }
                     Supply::Ready(unread) => unread.bytes,
-                    // The download counts all of the partition's `max_bytes` towards the poll when it finishes, so no bytes (`room_bytes`) are left
-                    // for `wait_for_data` below to count. That wait then ends the poll only if the replica stops being leader or follower.
+                    // The download ends the poll when it finishes. Without room, `wait_for_data` below
+                    // ends it only if the replica stops being leader or follower.
                     Supply::Downloading => {
-                        self.cursors.wait(
-                            &replica,
-                            item,
-                            waiter.clone(),
-                            std::mem::take(&mut room_bytes),
-                        );
+                        self.cursors.wait(&replica, item, waiter.clone());
+                        room_bytes = 0;
                         0
                     }
                     Supply::Failed => return self.replies.wake(waiter),
@@ -148,7 +145,7 @@ impl Polls {
                 Err(PartitionError::OffsetNotAvailable) => 0,
                 Ok(Some(_)) | Err(_) => return self.replies.wake(waiter),
             };
-            if bytes > 0 && waiter.count(bytes) {
+            if fills(bytes, item.max_bytes) || bytes > 0 && waiter.count(bytes) {
                 self.replies.wake(waiter);
                 return;
             }
@@ -262,6 +259,28 @@ mod tests {
             assert_eq!(changes.take(Weak::new()), [2]);
             shard.produce(&partition, 10).await.unwrap();
             assert_eq!(changes.take(Weak::new()), [1]);
+        });
+    }
+
+    #[test]
+    fn a_poll_is_woken_by_a_partition_that_fills_its_max_bytes_before_or_during_the_wait() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 500).await.unwrap();
+            let polls = [100, 1_000, 10_000].map(|max_bytes| {
+                let (reply, woken) = ReplyTo::outside();
+                let poll = Arc::new(LongPoll::new(1 << 21, reply));
+                let item = ReadItem {
+                    max_bytes,
+                    ..from_start(partition.id())
+                };
+                (shard.parts.polls).await_data(vec![item], Arc::downgrade(&poll));
+                (poll, woken)
+            });
+            let are_woken = || polls.each_ref().map(|(_, woken)| woken.is_ready());
+            assert_eq!(are_woken(), [true, false, false]);
+            shard.produce(&partition, 500).await.unwrap();
+            assert_eq!(are_woken(), [true, true, false]);
         });
     }
 

@@ -81,8 +81,8 @@ struct Cursor {
     scanned: Cell<Offset>,
     /// The error that the download met after the batches in `ready`. The first fetch that reaches that point returns it.
     failure: RefCell<Option<PartitionError>>,
-    /// The long polls that wait for this cursor, each with the bytes that this partition will count towards its `fetch.min.bytes`.
-    polls: RefCell<Vec<(DataWaiter, u64)>>,
+    /// The long polls that wait for this cursor. Its records are a backlog, so they end any poll.
+    polls: RefCell<Vec<DataWaiter>>,
     /// The offset from which the local log has the records again, as of the last fetch.
     local_start: Cell<Offset>,
     used_at: Cell<Monotonic>,
@@ -124,12 +124,12 @@ impl RemoteCursors {
             .map_or(Supply::Downloading, |cursor| cursor.supply(item))
     }
 
-    /// Makes `poll` wait for the download. It counts `bytes` towards its `fetch.min.bytes` once the position is no longer [`Supply::Downloading`].
-    pub fn wait(&self, replica: &HostedReplica, item: &ReadItem, poll: DataWaiter, bytes: u64) {
+    /// Makes `poll` wait until the position is no longer [`Supply::Downloading`].
+    pub fn wait(&self, replica: &HostedReplica, item: &ReadItem, poll: DataWaiter) {
         if let Some((cursor, _)) = self.cursors.borrow().get(&position(replica, item)) {
             let mut polls = cursor.polls.borrow_mut();
-            polls.retain(|(poll, _)| !poll.is_over());
-            polls.push((poll, bytes));
+            polls.retain(|poll| !poll.is_over());
+            polls.push(poll);
         }
     }
 
@@ -294,11 +294,8 @@ impl RemoteCursors {
     }
 
     fn wake_polls(&self, cursor: &Cursor) {
-        let has_failed = cursor.ready_bytes.get() == 0 && cursor.failure.borrow().is_some();
-        for (mut poll, bytes) in cursor.polls.take() {
-            if has_failed || poll.count(bytes) {
-                self.replies.wake(&poll);
-            }
+        for poll in cursor.polls.take() {
+            self.replies.wake(&poll);
         }
     }
 
@@ -346,7 +343,7 @@ impl RemoteCursors {
 
 impl Cursor {
     fn is_polled(&self) -> bool {
-        self.polls.borrow().iter().any(|(poll, _)| !poll.is_over())
+        self.polls.borrow().iter().any(|poll| !poll.is_over())
     }
 
     fn has_reached_local_log(&self) -> bool {

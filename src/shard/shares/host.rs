@@ -275,9 +275,16 @@ impl ShareHost {
             .replica()
             .visible_end(rules.isolation)
             .offset;
-        if next_offset().is_some_and(|offset| offset < visible_end) {
+        if let Some(offset) = next_offset().filter(|offset| *offset < visible_end) {
             match mode {
-                FetchMode::Count => {}
+                FetchMode::Count => {
+                    if let Some(poll) = poll.upgrade()
+                        && poll.count_records(visible_end.since(offset) as u64)
+                        && let Some(reply) = poll.take_reply()
+                    {
+                        self.context.router().answer(reply, ());
+                    }
+                }
                 FetchMode::Look => return Ok(Fetched::Available),
                 FetchMode::Acquire(budget) => {
                     match self.acquire(&share, holder, rules, budget).await? {

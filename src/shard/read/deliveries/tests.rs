@@ -117,6 +117,25 @@ fn a_watch_delivers_nothing_beyond_max_bytes_or_after_the_end_of_the_role() {
 }
 
 #[test]
+fn a_watched_partition_that_fills_its_max_bytes_ends_the_wait_for_min_bytes() {
+    // The smaller limit fills while the watch is open, and the larger one after it has closed.
+    for batch_count in [2, 8] {
+        TestShard::run(async move |shard| {
+            let partition = shard.create("t", &[]).await;
+            let consumer = Consumer::new(&shard, &partition, batch_count * 1_000);
+            let (reply, woken) = ReplyTo::outside();
+            let poll = Arc::new(LongPoll::new(1 << 21, reply));
+            consumer.changes.take(Arc::downgrade(&poll));
+            for _ in 0..batch_count {
+                assert!(!woken.is_ready());
+                shard.produce(&partition, 1_000).await.unwrap();
+            }
+            assert!(woken.is_ready());
+        });
+    }
+}
+
+#[test]
 fn bytes_count_once_towards_min_bytes_before_and_after_the_watch_closes() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;

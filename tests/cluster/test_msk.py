@@ -1,5 +1,6 @@
 """The IAM login of Amazon MSK, against mocks that verify signatures. No process here has AWS's own endpoints."""
 
+import hashlib
 import itertools
 import json
 import os
@@ -11,7 +12,7 @@ from harness.certificates import Authority
 from harness.local_cluster import run, until
 from harness.suite import CACHE
 from testkit.cluster import has
-from testkit.msk import CONTAINER_TOKEN, WEB_TOKEN, Aws, Msk, secret_of
+from testkit.msk import CONTAINER_TOKEN, SSO_TOKEN, WEB_TOKEN, Aws, Msk, secret_of
 
 PACKAGE = "software.amazon.msk.auth.iam"
 FORMS = {
@@ -39,6 +40,11 @@ external_id = shop
 role_arn = {ROLE}/reader
 role_session_name = nightly
 credential_source = Ec2InstanceMetadata
+[profile company]
+sso_start_url = https://company.invalid
+sso_region = eu-west-1
+sso_account_id = 123456789012
+sso_role_name = reader
 """
 
 
@@ -72,7 +78,9 @@ def account(binary, folder):
 
 
 def test_each_source_of_credentials_logs_in_as_its_principal(binary, folder, account):
-    (folder / ".aws").mkdir()
+    (folder / ".aws/sso/cache").mkdir(parents=True)
+    session = folder / f".aws/sso/cache/{hashlib.sha1(b'https://company.invalid').hexdigest()}.json"
+    session.write_text(json.dumps({"accessToken": SSO_TOKEN, "expiresAt": "2200-01-01T00:00:00Z"}))
     (folder / ".aws/config").write_text(PROFILES)
     (folder / "web").write_text(f"{WEB_TOKEN}\n")
     (folder / "pod").write_text(CONTAINER_TOKEN)
@@ -86,10 +94,11 @@ def test_each_source_of_credentials_logs_in_as_its_principal(binary, folder, acc
             ("", {"AWS_PROFILE": "keys"}, "AKIAPROFILE"),
             ('awsProfileName="chained"', USER_KEYS, "AKIAPROFILE as reader corelog shop"),
             ('awsProfileName="node"', {}, "instance as reader nightly"),
-            (f'awsRoleArn="{ROLE}/admin" {own_keys} awsRoleSessionName="a" awsRoleExternalId="b"', USER_KEYS, "AKIAOPTION as admin a b"),
+            (f'awsRoleArn="{ROLE}/admin" {own_keys} awsRoleSessionName=me awsRoleExternalId=id', USER_KEYS, "AKIAOPTION as admin me id"),
             (f'awsRoleArn="{ROLE}/admin" awsStsRegion="eu-west-1"', web, "web as pod corelog as admin aws-msk-iam-auth"),
             ("", {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/task"}, "task"),
             ("", pod, "pod"),
+            ("awsProfileName=company", {}, "sso"),
             ("", {"AWS_REGION": ""}, "instance"),
         ]
     ):
@@ -107,6 +116,14 @@ def test_each_source_of_credentials_logs_in_as_its_principal(binary, folder, acc
         has(said, cause)
         assert "s3cr3t" not in said
     assert account.msk.faults == ["wrong signature"]
+
+
+def test_an_instance_whose_token_does_not_arrive_uses_imdsv1_unless_that_is_disabled(binary, account):
+    account.aws.loses_instance_tokens = True
+    words = [binary, "topic", "list", "--command-config", account.properties()]
+    run(*account.command(*words, variables={"AWS_REGION": ""}))
+    assert account.msk.logins.pop()[0] == "instance"
+    has(run(*account.command(*words, variables={"AWS_EC2_METADATA_V1_DISABLED": "true"}), code=1), "no AWS credentials")
 
 
 def benchmark_passes(binary, account, seconds, variables):

@@ -19,6 +19,7 @@ from urllib.parse import parse_qsl, quote, urlsplit
 
 REGION, HOST = "eu-west-1", "127.0.0.1"
 WEB_TOKEN, CONTAINER_TOKEN, INSTANCE_TOKEN = "web.identity+token", "container-token", "instance-token"
+SSO_TOKEN = "sso-token"
 SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 17, 18, 36
 SASL_AUTHENTICATION_FAILED = 58
 # On a busy machine, a request that was sent within its session can wait this long for the mock.
@@ -41,13 +42,15 @@ def require(holds, reason):
 
 
 class Aws(http.server.ThreadingHTTPServer):
-    """STS, a container's agent and the instance metadata. A key id that starts with AKIA is a user, and needs no session token."""
+    """STS, single sign-on, a container's agent and the instance metadata. A key id that starts with AKIA needs no session token."""
 
     def __init__(self, lifetime_s=3600):
         super().__init__((HOST, 0), AwsRequest)
         self.url, self.lifetime_s = f"http://{HOST}:{self.server_port}", lifetime_s
         self.sessions = {}
         self.failures_left = 0
+        # As in a container beyond the instance's hop limit, where only IMDSv1 works.
+        self.loses_instance_tokens = False
         # Credentials are accepted for this long after their expiry.
         self.grace_s = 0
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
@@ -64,6 +67,7 @@ class Aws(http.server.ThreadingHTTPServer):
             "AWS_ENDPOINT_URL_STS": self.url,
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
             "AWS_CONTAINER_SERVICE_ENDPOINT": self.url,
+            "AWS_SSO_ENDPOINT": f"{self.url}/sso",
         }
 
     def issue(self, principal, token_field):
@@ -104,26 +108,36 @@ class AwsRequest(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
     def do_PUT(self):
+        if self.server.loses_instance_tokens:
+            return
         is_valid = self.path == "/latest/api/token" and self.headers["X-aws-ec2-metadata-token-ttl-seconds"]
         self.respond(200 if is_valid else 400, INSTANCE_TOKEN)
 
     def do_GET(self):
         roles = "/latest/meta-data/iam/security-credentials/"
-        if self.path == "/task" or (self.path == "/pod" and self.headers["Authorization"] == CONTAINER_TOKEN):
+        if self.path.startswith("/?"):
+            self.sts(urlsplit(self.path).query, b"")
+        elif self.path.startswith("/sso?") and self.headers["x-amz-sso_bearer_token"] == SSO_TOKEN:
+            keys = {name[0].lower() + name[1:]: value for name, value in self.server.issue("sso", "SessionToken").items()}
+            self.respond(200, json.dumps({"roleCredentials": keys | {"expiration": int(time.time() + 3600) * 1000}}))
+        elif self.path == "/task" or (self.path == "/pod" and self.headers["Authorization"] == CONTAINER_TOKEN):
             self.respond(200, json.dumps(self.server.issue(self.path[1:], "Token")))
         elif self.path == "/pod-identity":
             # EKS Pod Identity gives each set of credentials a new session name, which is part of the principal.
             self.respond(200, json.dumps(self.server.issue(f"pod {len(self.server.sessions)}", "Token")))
-        elif self.headers["X-aws-ec2-metadata-token"] != INSTANCE_TOKEN:
+        elif self.headers["X-aws-ec2-metadata-token"] != (None if self.server.loses_instance_tokens else INSTANCE_TOKEN):
             self.respond(401)
         elif self.path == f"{roles}node":
-            self.respond(200, json.dumps(self.server.issue("instance", "Token")))
+            self.respond(200, json.dumps({"Code": "Success", **self.server.issue("instance", "Token")}))
         else:
             self.respond(200, {roles: "node", "/latest/meta-data/placement/region": REGION}[self.path])
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        form = dict(parse_qsl(body.decode()))
+        self.sts(body.decode(), body)
+
+    def sts(self, parameters: str, body: bytes) -> None:
+        form = dict(parse_qsl(parameters))
         if self.server.failures_left > 0:
             self.server.failures_left -= 1
             return self.respond(503)
@@ -145,7 +159,9 @@ class AwsRequest(http.server.BaseHTTPRequestHandler):
             return "web"
         credential, names, signature = re.findall(r"=([^,]+)", self.headers["Authorization"])
         headers = "".join(f"{name}:{self.headers[name]}\n" for name in names.split(";"))
-        lines = ["POST", self.path, "", headers, names, hashlib.sha256(body).hexdigest()]
+        url = urlsplit(self.path)
+        query = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted(parse_qsl(url.query)))
+        lines = [self.command, url.path, query, headers, names, hashlib.sha256(body).hexdigest()]
         return self.server.verify("sts", credential, self.headers["X-Amz-Date"], self.headers["X-Amz-Security-Token"], signature, lines)[0]
 
     def log_message(self, *_):

@@ -1,43 +1,36 @@
 //! The role of a container (ECS, EKS Pod Identity) or of an EC2 instance.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
-use ureq::http::Uri;
+use bytes::Bytes;
+use futures_lite::future::block_on;
+use reqsign_aws_v4::{
+    Credential, ECSCredentialProvider, IMDSv2CredentialProvider, IMDSv2RegionProvider,
+};
+use reqsign_core::{Context, Error, HttpSend};
+use ureq::http::{Method, Request, Response, Uri};
 
-use corelog_io::tls::http_agent;
+use super::environment::{Environment, provide};
+use super::http::Http;
 
-use super::credentials::Credentials;
-use super::environment::{Environment, read_token};
-use super::http::Reply;
-
-/// Short, because a machine outside EC2 waits this long for the instance metadata.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// The agents of ECS and of EKS, the latter also with IPv6.
 const CONTAINER_AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
-const ROLES_PATH: &str = "meta-data/iam/security-credentials/";
+const TOKEN_HEADER: &str = "x-aws-ec2-metadata-token";
 
 /// `None` outside a container with a role.
-pub(super) fn of_container(environment: &Environment) -> Result<Option<Credentials>, String> {
+pub(super) fn of_container(environment: &Environment) -> Result<Option<Credential>, String> {
     let Some(url) = container_url(environment)? else {
         return Ok(None);
     };
-    let authorization = match environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
-        Some(path) => Some(read_token(path)?),
-        None => environment
-            .get("AWS_CONTAINER_AUTHORIZATION_TOKEN")
-            .map(str::to_owned),
-    };
-    let agent = http_agent(None, TIMEOUT);
-    Reply::with_retries(|| match &authorization {
-        Some(token) => agent.get(&url).header("Authorization", token).call(),
-        None => agent.get(&url).call(),
-    })
-    .and_then(|reply| Credentials::of_json("Token", &reply.success()?))
-    .map(Some)
-    .map_err(|reason| format!("the container's credentials endpoint: {reason}"))
+    let mut provider = ECSCredentialProvider::new().with_endpoint(url);
+    if let Some(path) = environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+        provider = provider.with_auth_token_file(path);
+    }
+    let found = Http::local().ask(provider, environment).map(Some);
+    found.map_err(|reason| format!("the container's credentials endpoint: {reason}"))
 }
 
+/// The library would send the container's token to any address, also in the clear.
 pub(super) fn container_url(environment: &Environment) -> Result<Option<String>, String> {
     const FULL_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
     if let Some(path) = environment.get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
@@ -63,63 +56,57 @@ pub(super) fn container_url(environment: &Environment) -> Result<Option<String>,
     }
 }
 
-pub(super) fn of_instance(environment: &Environment) -> Result<Credentials, String> {
-    let metadata = InstanceMetadata::open(environment)?;
-    let roles = metadata.get(ROLES_PATH)?;
-    let role = roles.lines().next().ok_or("the instance has no role")?;
-    Credentials::of_json("Token", &metadata.get(&format!("{ROLES_PATH}{role}"))?)
+pub(super) fn of_instance(environment: &Environment) -> Result<Credential, String> {
+    provide(
+        IMDSv2CredentialProvider::new(),
+        &InstanceMetadata::context(environment),
+    )
 }
 
-pub(super) fn instance_region(environment: &Environment) -> Result<String, String> {
-    let region = InstanceMetadata::open(environment)?.get("meta-data/placement/region")?;
-    Ok(region.trim().to_owned())
+pub(super) fn instance_region(environment: &Environment) -> Option<String> {
+    let context = InstanceMetadata::context(environment);
+    block_on(IMDSv2RegionProvider::new().resolve_region(&context)).ok()?
 }
 
+/// Turns the library's requests into those of IMDSv1 if no token arrives. The library does that
+/// only after a refusal, but in a container beyond the instance's hop limit the request times out.
+#[derive(Debug)]
 struct InstanceMetadata {
-    agent: ureq::Agent,
-    url: String,
-    /// `None` with IMDSv1.
-    token: Option<String>,
+    http: Http,
+    allows_v1: bool,
 }
 
 impl InstanceMetadata {
-    fn open(environment: &Environment) -> Result<Self, String> {
-        if environment.is("AWS_EC2_METADATA_DISABLED", "true") {
-            return Err("AWS_EC2_METADATA_DISABLED is set".to_owned());
-        }
-        let default = if environment.is("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "IPv6") {
-            "http://[fd00:ec2::254]"
-        } else {
-            "http://169.254.169.254"
-        };
-        let endpoint = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-        let url = format!(
-            "{}/latest",
-            endpoint.unwrap_or(default).trim_end_matches('/')
-        );
-        let agent = http_agent(None, TIMEOUT);
-        let request = agent.put(format!("{url}/api/token"));
-        let request = request.header("X-aws-ec2-metadata-token-ttl-seconds", "60");
-        let token = match Reply::of(request.send_empty()).and_then(Reply::success) {
-            Ok(token) => Some(token),
-            Err(reason) if environment.is("AWS_EC2_METADATA_V1_DISABLED", "true") => {
-                return Err(reason);
-            }
-            // The token's response does not reach a container beyond the instance's hop limit.
-            Err(_) => None,
-        };
-        Ok(Self { agent, url, token })
+    fn context(environment: &Environment) -> Context {
+        environment.context.clone().with_http_send(Self {
+            http: Http::local(),
+            allows_v1: !environment.is_true("AWS_EC2_METADATA_V1_DISABLED"),
+        })
     }
+}
 
-    fn get(&self, path: &str) -> Result<String, String> {
-        let request = || self.agent.get(format!("{}/{path}", self.url));
-        match &self.token {
-            Some(token) => {
-                Reply::with_retries(|| request().header("X-aws-ec2-metadata-token", token).call())
-            }
-            // This is probably no EC2 instance, so fail soon.
-            None => Reply::of(request().call()),
-        }?
-        .success()
+impl HttpSend for InstanceMetadata {
+    async fn http_send(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, Error> {
+        if request.method() == Method::PUT {
+            let token = self.http.send_once(&request);
+            let has_token = token
+                .as_ref()
+                .is_ok_and(|token| token.status().is_success());
+            return if has_token || !self.allows_v1 {
+                token
+            } else {
+                Ok(Response::default())
+            };
+        }
+        if request
+            .headers()
+            .get(TOKEN_HEADER)
+            .is_some_and(|token| !token.is_empty())
+        {
+            return self.http.http_send(request).await;
+        }
+        request.headers_mut().remove(TOKEN_HEADER);
+        // This is probably no EC2 instance, so fail soon.
+        self.http.send_once(&request)
     }
 }

@@ -6,7 +6,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::credentials::Credentials;
+use reqsign_aws_v4::{Credential, ProcessCredentialProvider};
+use reqsign_core::{CommandExecute, CommandOutput, Error};
+
+use super::environment::{Environment, provide};
 
 /// The process is killed after this time.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -14,8 +17,35 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Further output is not read.
 const OUTPUT_BYTES_MAX: u64 = 1024 * 1024;
 
+pub(super) fn run(command: &str, environment: &Environment) -> Result<Credential, String> {
+    let context = environment
+        .context
+        .clone()
+        .with_command_execute(Shell(command.to_owned()));
+    provide(
+        ProcessCredentialProvider::new().with_command("sh"),
+        &context,
+    )
+}
+
+/// Gives the whole command to `sh`, as AWS's Java library does. `reqsign` would split it into
+/// words, without single quotes, variables or pipes.
+#[derive(Debug)]
+struct Shell(String);
+
+impl CommandExecute for Shell {
+    async fn command_execute(&self, _: &str, _: &[&str]) -> Result<CommandOutput, Error> {
+        let stdout = output_of(&self.0).map_err(Error::unexpected)?;
+        Ok(CommandOutput {
+            status: 0,
+            stdout,
+            stderr: Vec::new(),
+        })
+    }
+}
+
 /// The process writes its own errors to this process's stderr.
-pub(super) fn run(command: &str) -> Result<Credentials, String> {
+fn output_of(command: &str) -> Result<Vec<u8>, String> {
     let mut child = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::null())
@@ -26,8 +56,8 @@ pub(super) fn run(command: &str) -> Result<Credentials, String> {
     let (sender, output) = mpsc::channel();
     // If the thread cannot start, the channel closes and reports that.
     _ = thread::Builder::new().spawn(move || {
-        let mut text = String::new();
-        let read = stdout.take(OUTPUT_BYTES_MAX).read_to_string(&mut text);
+        let mut text = Vec::new();
+        let read = stdout.take(OUTPUT_BYTES_MAX).read_to_end(&mut text);
         _ = sender.send(read.map(|_| text));
     });
     let deadline = Instant::now() + TIMEOUT;
@@ -46,7 +76,7 @@ pub(super) fn run(command: &str) -> Result<Credentials, String> {
         return Err(format!("it failed ({status})"));
     }
     match output.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-        Ok(Ok(text)) => Credentials::of_json("SessionToken", &text),
+        Ok(Ok(text)) => Ok(text),
         _ => Err("its output cannot be read".to_owned()),
     }
 }

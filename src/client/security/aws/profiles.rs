@@ -1,87 +1,42 @@
 //! The profiles in `~/.aws/config` and `~/.aws/credentials`.
 
-use std::collections::BTreeMap;
 use std::{fs, io};
 
-use super::environment::Environment;
+use futures_lite::future::block_on;
+use reqsign_aws_v4::{Profile, SharedConfig};
 
-#[derive(Default)]
-pub(super) struct Profile(BTreeMap<String, String>);
+use super::environment::{Environment, describe};
 
-impl Profile {
-    /// An empty value counts as unset.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        let value = self.0.get(name)?;
-        (!value.is_empty()).then_some(value)
-    }
-}
-
-#[derive(Default)]
-pub(super) struct Profiles {
-    by_name: BTreeMap<String, Profile>,
-    paths: Vec<String>,
-}
-
-impl Profiles {
-    /// A missing file has no profiles. The credentials file overrides the config file.
-    pub fn read(environment: &Environment) -> Result<Self, String> {
-        let mut profiles = Self::default();
-        for (variable, default, section_prefix) in [
-            ("AWS_CONFIG_FILE", "~/.aws/config", "profile "),
-            ("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", ""),
-        ] {
-            let path = environment.get(variable).unwrap_or(default);
-            let path = match (path.strip_prefix("~/"), environment.get("HOME")) {
-                (Some(rest), Some(home)) => format!("{home}/{rest}"),
-                _ => path.to_owned(),
-            };
-            match fs::read(&path) {
-                Ok(bytes) => profiles.add(&String::from_utf8_lossy(&bytes), section_prefix),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(format!("cannot read {path}: {error}")),
-            }
-            profiles.paths.push(path);
-        }
-        Ok(profiles)
-    }
-
-    pub fn get(&self, name: &str) -> Result<&Profile, String> {
-        let missing = || {
-            format!(
-                "there is no profile '{name}' in {}",
-                self.paths.join(" or ")
-            )
+/// `None` if neither file has the profile. The library takes both a missing profile and an
+/// unreadable file for an empty profile, after which the login would use another principal.
+pub(super) fn read(environment: &Environment, name: &str) -> Result<Option<Profile>, String> {
+    let mut exists = false;
+    for (variable, default, prefix) in [
+        ("AWS_CONFIG_FILE", "~/.aws/config", "profile"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", ""),
+    ] {
+        let path = environment.get(variable).unwrap_or(default);
+        let path = environment
+            .context
+            .expand_home_dir(path)
+            .unwrap_or_default();
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(format!("cannot read {path}: {error}")),
         };
-        self.by_name.get(name).ok_or_else(missing)
+        let lines = text.trim_start_matches('\u{feff}').lines();
+        let mut sections = lines.filter_map(|line| line.trim().strip_prefix('[')?.split_once(']'));
+        exists |= sections.any(|(section, _)| {
+            let section = section.trim();
+            section.strip_prefix(prefix).map(str::trim) == Some(name)
+                || (section == "default" && name == section)
+        });
     }
-
-    fn add(&mut self, text: &str, section_prefix: &str) {
-        let mut profile = None;
-        // A line that is indented further than a key belongs to that key's value.
-        let mut key_indent = None;
-        for line in text.trim_start_matches('\u{feff}').lines() {
-            let (indent, line) = (line.len() - line.trim_start().len(), without_comment(line));
-            if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
-            {
-                let section = section.trim();
-                let name = section.strip_prefix(section_prefix).map(str::trim);
-                let name = name.or((section == "default").then_some(section));
-                profile = name.map(|name| self.by_name.entry(name.to_owned()).or_default());
-                key_indent = None;
-            } else if let Some(Profile(values)) = &mut profile
-                && let Some((key, value)) = line.split_once('=')
-                && key_indent.is_none_or(|outer| indent <= outer)
-            {
-                values.insert(key.trim().to_ascii_lowercase(), value.trim().to_owned());
-                key_indent = Some(indent);
-            }
-        }
-    }
-}
-
-/// A comment starts with `#` or `;`, at the start of a line or after white space.
-fn without_comment(line: &str) -> &str {
-    let mut starts = line.match_indices(['#', ';']).map(|(start, _)| start);
-    let start = starts.find(|start| *start == 0 || line[..*start].ends_with(char::is_whitespace));
-    line[..start.unwrap_or(line.len())].trim()
+    let profile = block_on(
+        SharedConfig::new()
+            .with_profile(name)
+            .load(&environment.context),
+    );
+    exists.then_some(profile).transpose().map_err(describe)
 }

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use super::machine_roles::instance_region;
-use super::profiles::Profiles;
+use super::profiles;
 use super::sources::Sources;
 
 /// The configured region, once a login has needed it.
@@ -36,16 +36,19 @@ pub(super) fn check(region: &str) -> Result<(), String> {
 fn configured(sources: &Sources) -> Option<String> {
     let environment = &sources.environment;
     let of_profile = || {
-        let profiles = Profiles::read(environment).ok()?;
         let name = sources.profile_name().unwrap_or("default");
-        Some(profiles.get(name).ok()?.get("region")?.to_owned())
+        let profile = profiles::read(environment, name).ok()??;
+        profile
+            .region()
+            .filter(|region| !region.is_empty())
+            .map(str::to_owned)
     };
     environment
         .get("AWS_REGION")
         .or(environment.get("AWS_DEFAULT_REGION"))
         .map(str::to_owned)
         .or_else(of_profile)
-        .or_else(|| instance_region(environment).ok())
+        .or_else(|| instance_region(environment))
 }
 
 /// Finds the last name of the form `us-east-1`, `us-gov-west-1` or `eusc-de-east-1`. The form

@@ -1,17 +1,20 @@
 //! Chooses the source of the credentials, in the order of AWS's library for Kafka's Java client.
 //!
 //! The first source that is configured decides. If it fails, no later one is tried, because that
-//! would log in as another principal.
+//! would log in as another principal. `reqsign` has each source, but its own chain continues after
+//! a failure, and ignores `AWS_ENDPOINT_URL_STS` for a profile's role.
 
 use std::collections::BTreeMap;
 
+use reqsign_aws_v4::{Credential, Profile, SSOCredentialProvider};
+
 use corelog_sasl::jaas::LoginModule;
 
-use super::credentials::Credentials;
+use super::credentials::keys_named;
 use super::environment::Environment;
-use super::profiles::{Profile, Profiles};
+use super::http::Http;
 use super::sts::{Role, Sts};
-use super::{machine_roles, process, region};
+use super::{machine_roles, process, profiles, region};
 
 const OPTIONS: [&str; 13] = [
     "awsAddDefaultProviders",
@@ -52,6 +55,8 @@ pub(super) struct Sources {
     pub environment: Environment,
     /// The options of `sasl.jaas.config` that are not empty.
     options: BTreeMap<String, String>,
+    /// Keeps the tokens that it has refreshed.
+    single_sign_on: SSOCredentialProvider,
 }
 
 impl Sources {
@@ -69,11 +74,12 @@ impl Sources {
         let sources = Self {
             environment,
             options,
+            single_sign_on: SSOCredentialProvider::new(),
         };
         sources
             .option("awsStsRegion")
             .map_or(Ok(()), region::check)?;
-        Credentials::named(KEY_OPTIONS, |name| sources.option(name))?;
+        keys_named(KEY_OPTIONS, |name| sources.option(name))?;
         Ok(sources)
     }
 
@@ -83,7 +89,7 @@ impl Sources {
     }
 
     /// `region` is the broker's.
-    pub fn load(&self, region: &str) -> Result<Credentials, String> {
+    pub fn load(&self, region: &str) -> Result<Credential, String> {
         let sts = Sts::new(
             &self.environment,
             self.option("awsStsRegion").unwrap_or(region),
@@ -102,7 +108,7 @@ impl Sources {
             external_id: self.option("awsRoleExternalId"),
             duration_seconds: None,
         };
-        let keys = Credentials::named(KEY_OPTIONS, |name| self.option(name))?;
+        let keys = keys_named(KEY_OPTIONS, |name| self.option(name))?;
         sts.assume(&role, &keys.map_or_else(|| self.of_machine(&sts), Ok)?)
     }
 
@@ -110,11 +116,11 @@ impl Sources {
         self.options.get(name).map(String::as_str)
     }
 
-    fn of_variables(&self) -> Result<Option<Credentials>, String> {
-        Credentials::named(KEY_VARIABLES, |name| self.environment.get(name))
+    fn of_variables(&self) -> Result<Option<Credential>, String> {
+        keys_named(KEY_VARIABLES, |name| self.environment.get(name))
     }
 
-    fn of_machine(&self, sts: &Sts<'_>) -> Result<Credentials, String> {
+    fn of_machine(&self, sts: &Sts<'_>) -> Result<Credential, String> {
         let environment = &self.environment;
         if let Some(credentials) = self.of_variables()? {
             return Ok(credentials);
@@ -129,9 +135,8 @@ impl Sources {
             return sts.assume_with_web_identity(&role, path);
         }
         let name = self.profile_name();
-        let profiles = Profiles::read(environment)?;
-        if (name.is_some() || profiles.get("default").is_ok())
-            && let Some(found) = self.of_profile(&profiles, name.unwrap_or("default"), sts, 0)?
+        if (name.is_some() || profiles::read(environment, "default")?.is_some())
+            && let Some(found) = self.of_profile(name.unwrap_or("default"), sts, 0)?
         {
             return Ok(found);
         }
@@ -146,50 +151,51 @@ impl Sources {
         })
     }
 
-    fn of_named_profile(&self, name: &str, sts: &Sts<'_>) -> Result<Credentials, String> {
-        self.of_profile(&Profiles::read(&self.environment)?, name, sts, 0)?
+    fn of_named_profile(&self, name: &str, sts: &Sts<'_>) -> Result<Credential, String> {
+        self.of_profile(name, sts, 0)?
             .ok_or_else(|| format!("the profile '{name}' has no credentials"))
     }
 
     /// `None` if the profile has only other settings, such as a region.
     fn of_profile(
         &self,
-        profiles: &Profiles,
         name: &str,
         sts: &Sts<'_>,
         depth: usize,
-    ) -> Result<Option<Credentials>, String> {
-        let profile = profiles.get(name)?;
+    ) -> Result<Option<Credential>, String> {
+        let profile = profiles::read(&self.environment, name)?.ok_or_else(|| {
+            format!("there is no profile '{name}' in AWS's config or credentials file")
+        })?;
+        let get = |key: &str| setting(&profile, key);
         let failed = |reason: &str| format!("the profile '{name}': {reason}");
-        let keys = Credentials::named(KEYS_OF_PROFILE, |key| profile.get(key))
-            .map_err(|reason| failed(&reason))?;
+        let keys = keys_named(KEYS_OF_PROFILE, get).map_err(|reason| failed(&reason))?;
         // The keys of a source profile come before its role, so a profile can be its own source.
-        let Some(arn) = profile
-            .get("role_arn")
-            .filter(|_| depth == 0 || keys.is_none())
-        else {
-            return without_role(profile, keys).map_err(|reason| failed(&reason));
+        let Some(arn) = get("role_arn").filter(|_| depth == 0 || keys.is_none()) else {
+            return match keys {
+                Some(keys) => Ok(Some(keys)),
+                None => self
+                    .without_keys(&profile)
+                    .map_err(|reason| failed(&reason)),
+            };
         };
         let role = Role {
             arn,
-            session_name: profile.get("role_session_name"),
-            external_id: profile.get("external_id"),
-            duration_seconds: profile.get("duration_seconds"),
+            session_name: get("role_session_name"),
+            external_id: get("external_id"),
+            duration_seconds: (get("duration_seconds").map(str::parse).transpose())
+                .map_err(|_| failed("duration_seconds is no number"))?,
         };
-        if let Some(path) = profile.get("web_identity_token_file") {
+        if let Some(path) = get("web_identity_token_file") {
             return sts.assume_with_web_identity(&role, path).map(Some);
         }
-        if profile.get("mfa_serial").is_some() {
+        if get("mfa_serial").is_some() {
             return Err(failed(&needs_aws_cli("mfa_serial")));
         }
-        let caller = match (
-            profile.get("source_profile"),
-            profile.get("credential_source"),
-        ) {
+        let caller = match (get("source_profile"), get("credential_source")) {
             (Some(_), None) if depth == SOURCE_PROFILES_MAX => {
                 return Err(failed("its source profiles form a cycle"));
             }
-            (Some(source), None) => self.of_profile(profiles, source, sts, depth + 1)?,
+            (Some(source), None) => self.of_profile(source, sts, depth + 1)?,
             (None, Some("Environment")) => self.of_variables()?,
             (None, Some("EcsContainer")) => machine_roles::of_container(&self.environment)?,
             (None, Some("Ec2InstanceMetadata")) => machine_roles::of_instance(&self.environment)
@@ -205,24 +211,26 @@ impl Sources {
         let caller = caller.ok_or_else(|| failed("its source has no credentials"))?;
         sts.assume(&role, &caller).map(Some)
     }
+
+    fn without_keys(&self, profile: &Profile) -> Result<Option<Credential>, String> {
+        let get = |key| setting(profile, key);
+        if let Some(command) = get("credential_process") {
+            let output = process::run(command, &self.environment).map(Some);
+            return output.map_err(|reason| format!("credential_process: {reason}"));
+        }
+        if get("sso_session").or(get("sso_start_url")).is_some() {
+            let provider = self.single_sign_on.clone().with_profile(profile.name());
+            return Http::of_services(&self.environment)?
+                .ask(provider, &self.environment)
+                .map(Some);
+        }
+        get("login_session").map_or(Ok(None), |_| Err(needs_aws_cli("login_session")))
+    }
 }
 
-fn without_role(
-    profile: &Profile,
-    keys: Option<Credentials>,
-) -> Result<Option<Credentials>, String> {
-    if keys.is_some() {
-        return Ok(keys);
-    }
-    if let Some(command) = profile.get("credential_process") {
-        let output = process::run(command).map(Some);
-        return output.map_err(|reason| format!("credential_process: {reason}"));
-    }
-    let mut interactive = ["sso_session", "sso_start_url", "login_session"].into_iter();
-    match interactive.find(|key| profile.get(key).is_some()) {
-        Some(key) => Err(needs_aws_cli(key)),
-        None => Ok(None),
-    }
+/// An empty value counts as unset.
+fn setting<'a>(profile: &'a Profile, key: &str) -> Option<&'a str> {
+    profile.get(key).filter(|value| !value.is_empty())
 }
 
 fn needs_aws_cli(key: &str) -> String {

@@ -4,18 +4,17 @@ use std::cell::Cell;
 use std::fs;
 
 use corelog_sasl::jaas;
-use jiff::SignedDuration;
 
 use super::*;
 
 const HOST: &str = "b-1.shop.abc123.c2.kafka.eu-west-1.amazonaws.com";
 
-fn keys(key_id: &str, session_token: Option<&str>) -> Credentials {
-    Credentials {
-        key_id: key_id.to_owned(),
-        secret_key: Secret::new("se/cr+et"),
-        session_token: session_token.map(Secret::new),
-        expires_at: None,
+fn keys(key_id: &str, session_token: Option<&str>) -> Credential {
+    Credential {
+        access_key_id: key_id.to_owned(),
+        secret_access_key: "se/cr+et".to_owned(),
+        session_token: session_token.map(str::to_owned),
+        expires_in: None,
     }
 }
 
@@ -25,10 +24,7 @@ fn environment(variables: &[(&str, &str)]) -> Environment {
         ("AWS_ENDPOINT_URL", "no URL"),
     ];
     let all = offline.iter().chain(variables);
-    Environment(
-        all.map(|(name, value)| (name.to_string(), value.to_string()))
-            .collect(),
-    )
+    Environment::new(all.map(|(name, value)| (name.to_string(), value.to_string())))
 }
 
 /// The region and the key id of a login, or its error.
@@ -44,7 +40,7 @@ fn identity(options: &str, variables: &[(&str, &str)], config: &str, host: &str)
     match IamLogin::in_environment(Some(&module), environment(&variables)) {
         Err(error) => error.to_string(),
         Ok(login) => match login.identity(host) {
-            Ok((region, credentials)) => format!("{region} {}", credentials.key_id),
+            Ok(found) => format!("{} {}", found.region, found.credentials.access_key_id),
             Err(error) => error.to_string(),
         },
     }
@@ -53,13 +49,12 @@ fn identity(options: &str, variables: &[(&str, &str)], config: &str, host: &str)
 /// The expected values come from aws-msk-iam-sasl-signer-python 1.0.2 and its botocore.
 #[test]
 fn signatures_equal_those_of_the_aws_signer() {
-    for (session_token, [of_message, of_token, of_post]) in [
+    for (session_token, [of_message, of_token]) in [
         (
             None,
             [
                 "887b54fbe3ee35eb5392aa8b8760822b8fcc9e8bea0b4aa0d86ed5e4c9c51587",
                 "fc99314daabe82d5f124530e4fa3837e173875997e9a586ed2880a6c3b2543e4",
-                "2e0245dea17a2a2b76854860bee2022e3a39a2749863b5b9e1658ec7cbbe293e",
             ],
         ),
         (
@@ -67,21 +62,27 @@ fn signatures_equal_those_of_the_aws_signer() {
             [
                 "70881f180094ba29ef8a1b7300111b65d8322dd3d8815e2a84e2080ba5f51542",
                 "4e41ca2e77950d293d5fadc471ff351ac47401e3cfc24fe7fd0a8e1ad2e5704c",
-                "0d3fd72cb8082d5832d94ade0c9a8071646cc6cd316a2a3af7a65c91a48a8018",
             ],
         ),
     ] {
-        let credentials = keys("AKIDEXAMPLE", session_token);
         let time = "2026-03-04T05:06:07Z".parse().unwrap();
-        let mut signer = signer(&credentials, "eu-west-1", time);
-        let json = checked_json::value(&message(&signer, HOST)).unwrap();
+        let identity = Identity {
+            region: "eu-west-1".to_owned(),
+            // They expire before the signature does.
+            credentials: Credential {
+                expires_in: "2026-03-04T05:06:09Z".parse().ok(),
+                ..keys("AKIDEXAMPLE", session_token)
+            },
+            signer: RequestSigner::new(SERVICE, "eu-west-1").with_time(time),
+            context: &environment(&[]).context,
+        };
+        let json = checked_json::value(&identity.message(HOST).unwrap()).unwrap();
         assert_eq!(json["x-amz-signature"], of_message);
         assert_eq!(json["x-amz-security-token"].as_str(), session_token);
-        let url = URL_SAFE_NO_PAD.decode(token(&signer).expose()).unwrap();
+        let url = URL_SAFE_NO_PAD
+            .decode(identity.token().unwrap().expose())
+            .unwrap();
         assert!(String::from_utf8(url).unwrap().contains(of_token));
-        signer.service = "sts";
-        let headers = signer.post_headers("sts.eu-west-1.amazonaws.com", "/", "Action=AssumeRole");
-        assert!(headers.last().unwrap().1.ends_with(of_post));
     }
 }
 
@@ -139,6 +140,8 @@ credential_process = echo hunter2; exit 3
 region = us-east-1
 [profile sso]
 sso_session = company
+[profile console]
+login_session = a
 [profile loop]
 role_arn = a
 source_profile = loop
@@ -177,7 +180,10 @@ aws_access_key_id=A
             &variables,
             "no profile 'unprefixed'",
         ),
-        ("awsProfileName=sso", &[], "export-credentials"),
+        ("awsProfileName=sso", &[], "SSO session not found"),
+        ("awsProfileName=console", &[], "export-credentials"),
+        ("", &[("AWS_PROFILE", "typo")], "no profile 'typo'"),
+        ("", &[("AWS_CONFIG_FILE", "/")], "cannot read /"),
         ("awsProfileName=loop", &[], "cycle"),
         ("awsRoleARN=hunter2", &variables, "awsRoleARN is not one of"),
         ("awsRoleSecretAccessKey=hunter2", &[], "must both be set"),
@@ -204,26 +210,30 @@ fn credentials_are_renewed_at_half_their_lifetime_and_outlast_a_failed_renewal()
     ] {
         now.set(Timestamp::from_second(second).unwrap());
         let load = || {
-            Ok(Credentials {
-                expires_at: Some(now.get() + SignedDuration::from_secs(100)),
+            Ok(Credential {
+                expires_in: reqsign_core::time::Timestamp::from_second(second + 100).ok(),
                 ..keys(issued.ok_or("down")?, None)
             })
         };
         let found = cache.get(|| now.get(), load).ok();
-        assert_eq!(found.map(|keys| keys.key_id).as_deref(), expected);
+        assert_eq!(found.map(|keys| keys.access_key_id).as_deref(), expected);
     }
 }
 
 #[test]
 fn endpoints_follow_the_region_and_a_container_token_never_crosses_a_network_in_the_clear() {
-    let unset = Environment(Default::default());
-    for (region, uses_fips, host) in [
-        ("eu-west-1", false, "sts.eu-west-1.amazonaws.com"),
-        ("us-east-2", true, "sts-fips.us-east-2.amazonaws.com"),
-        ("cn-north-1", false, "sts.cn-north-1.amazonaws.com.cn"),
+    let unset = Environment::new(std::iter::empty());
+    for (region, uses_fips, url) in [
+        ("eu-west-1", false, None),
+        (
+            "us-east-2",
+            true,
+            Some("https://sts-fips.us-east-2.amazonaws.com"),
+        ),
+        ("us-gov-west-1", true, None),
+        ("aws-global", false, Some("https://sts.amazonaws.com")),
     ] {
-        let url = sts::Sts::new(&unset, region, uses_fips).url;
-        assert_eq!(url, format!("https://{host}"));
+        assert_eq!(sts::Sts::new(&unset, region, uses_fips).url.as_deref(), url);
     }
     for (url, is_accepted) in [
         ("http://127.0.0.1:1/a", true),

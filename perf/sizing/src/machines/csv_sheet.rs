@@ -1,4 +1,7 @@
 //! Reads a machine list from CSV. It detects the separator and the header row by picking those that yield the most known column names.
+//!
+//! `csv-nose` 2.0 finds the separator, but goes by the shape of the rows. It takes a title for the
+//! header if the title has as many cells, as in a spreadsheet's export, or if a note follows.
 
 use std::cmp::Reverse;
 

@@ -6,16 +6,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::segment::segment_key::SegmentKey;
-use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::event::Event;
-
-/// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct BlockKey {
-    pub segment: SegmentKey,
-    pub number: u64,
-}
 
 /// Names a data object in the remote store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,11 +18,11 @@ pub struct RemoteSegmentKey {
     pub nonce: u64,
 }
 
-/// Identifies a cached block, from a local segment or from the remote store.
+/// Identifies a cached block, from a local segment or from the remote store. A block has no fixed
+/// size, so its end position identifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CacheKey {
-    Local(BlockKey),
-    /// A block from the remote store is not aligned and has no fixed size, so it has no block number. Its end position identifies it instead.
+    Local(SegmentKey, FilePosition),
     Remote(RemoteSegmentKey, FilePosition),
 }
 
@@ -49,7 +41,7 @@ enum Content {
 
 pub struct Block {
     key: CacheKey,
-    /// The file range that this block holds. It is less than a whole block if the readable data ended earlier, or if memory was low.
+    /// The file range that this block holds.
     range: Range<FilePosition>,
     retention: Retention,
     content: RefCell<Content>,
@@ -58,26 +50,10 @@ pub struct Block {
     verified: RefCell<Range<FilePosition>>,
 }
 
-impl BlockKey {
-    pub fn holding(segment: SegmentKey, position: FilePosition) -> Self {
-        let number = position.0 / READ_BLOCK_BYTES as u64;
-        Self { segment, number }
-    }
-
-    /// The part of `range` that lies in this block.
-    pub fn part_of(self, range: &Range<FilePosition>) -> Range<FilePosition> {
-        let start = FilePosition(self.number * READ_BLOCK_BYTES as u64);
-        overlap(&(start..start.plus(READ_BLOCK_BYTES as u64)), range)
-    }
-}
-
 impl Block {
-    pub fn loading(key: BlockKey, range: Range<FilePosition>, retention: Retention) -> Self {
-        assert!(
-            !range.is_empty() && key.part_of(&range) == range,
-            "{range:?} is not in {key:?}"
-        );
-        Self::new(CacheKey::Local(key), range, retention)
+    pub fn loading(segment: SegmentKey, range: Range<FilePosition>, retention: Retention) -> Self {
+        assert!(!range.is_empty(), "{range:?} of {segment:?} is empty");
+        Self::new(CacheKey::Local(segment, range.end), range, retention)
     }
 
     pub fn downloading(segment: RemoteSegmentKey, range: Range<FilePosition>) -> Self {
@@ -96,10 +72,10 @@ impl Block {
         }
     }
 
-    /// The key of a block from a local segment. Panics for a block from the remote store.
-    pub fn key(&self) -> BlockKey {
+    /// The local segment. Panics for a block from the remote store.
+    pub fn segment(&self) -> SegmentKey {
         match self.key {
-            CacheKey::Local(key) => key,
+            CacheKey::Local(segment, _) => segment,
             CacheKey::Remote(segment, _) => panic!("{segment:?} is not on the disk"),
         }
     }
@@ -110,6 +86,10 @@ impl Block {
 
     pub fn start(&self) -> FilePosition {
         self.range.start
+    }
+
+    pub fn end(&self) -> FilePosition {
+        self.range.end
     }
 
     pub fn len_bytes(&self) -> usize {

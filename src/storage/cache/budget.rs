@@ -145,7 +145,8 @@ impl CacheBudget {
     pub(super) fn survey(&self) {
         let (now, interval_bytes) = (self.now(), self.reserve_bytes() / SURVEYS_PER_RESERVE);
         (self.0.next_survey_at).store(now + interval_bytes as u64, Relaxed);
-        let recent_bytes = Kind::Ahead.share_of(self.limit_bytes()) as u64;
+        // Between two loads of a shard, the other shards' readers may fill all the room to prefetch.
+        let recent_bytes = self.limit_bytes() as u64;
         self.0.ages.survey(now, now.saturating_sub(recent_bytes));
     }
 

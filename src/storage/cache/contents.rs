@@ -14,14 +14,14 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 
 use super::ages::{Candidates, Kind};
 use super::block::CacheKey;
 use super::packer::Packer;
 use super::stamp::Stamp;
-use super::{Block, BlockKey, CacheShare, RemoteSegmentKey, Retention, TailCache};
+use super::{Block, CacheShare, RemoteSegmentKey, Retention, TailCache};
 use crate::segment::segment_key::{LogId, SegmentKey};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{FilePosition, Offset};
@@ -155,10 +155,9 @@ impl Cache {
         contents.grow(bytes, bytes);
     }
 
-    pub fn block(&self, key: BlockKey) -> Option<Rc<Block>> {
-        let contents = self.0.borrow();
-        let entry = contents.blocks.get(&CacheKey::Local(key));
-        entry.map(|entry| entry.block.clone())
+    /// The local segment's first cached block that ends after `position`. Its blocks do not overlap.
+    pub fn block_from(&self, segment: SegmentKey, position: FilePosition) -> Option<Rc<Block>> {
+        self.first_ending_after(position, |end| CacheKey::Local(segment, end))
     }
 
     /// The remote segment's first cached block that ends after `position`. Remote blocks do not overlap.
@@ -167,7 +166,14 @@ impl Cache {
         segment: RemoteSegmentKey,
         position: FilePosition,
     ) -> Option<Rc<Block>> {
-        let ending_at = |end| CacheKey::Remote(segment, end);
+        self.first_ending_after(position, |end| CacheKey::Remote(segment, end))
+    }
+
+    fn first_ending_after(
+        &self,
+        position: FilePosition,
+        ending_at: impl Fn(FilePosition) -> CacheKey,
+    ) -> Option<Rc<Block>> {
         let keys = ending_at(position.plus(1))..ending_at(FilePosition(u64::MAX));
         let contents = self.0.borrow();
         let first = contents.blocks.range(keys).next();
@@ -215,13 +221,15 @@ impl Cache {
         }
     }
 
-    /// Drops the block if it was loaded as `Retention::Transient`, for example for catch-up, and has been read exactly once, to its end.
-    pub fn forget_if_transient(&self, key: BlockKey) {
-        let (contents, key) = (&mut *self.0.borrow_mut(), CacheKey::Local(key));
-        let is_spent = |entry: &Entry| {
+    /// Of the segment's blocks that end in `ends`, drops those that were loaded as `Retention::Transient`,
+    /// for example for catch-up, and have been read exactly once, to their end.
+    pub fn forget_transient(&self, segment: SegmentKey, ends: RangeInclusive<FilePosition>) {
+        let contents = &mut *self.0.borrow_mut();
+        let keys = CacheKey::Local(segment, *ends.start())..=CacheKey::Local(segment, *ends.end());
+        let spent = contents.blocks.range(keys).filter(|(_, entry)| {
             entry.kind == Kind::Passed && entry.block.retention() == Retention::Transient
-        };
-        if contents.blocks.get(&key).is_some_and(is_spent) {
+        });
+        for key in Vec::from_iter(spent.map(|(key, _)| *key)) {
             contents.remove_block(key);
         }
     }
@@ -229,8 +237,7 @@ impl Cache {
     /// Drops the cached blocks of a segment that was deleted or replaced, and the log's cached writes up to that segment's end.
     pub fn forget_segment(&self, tail: &TailCache, segment: SegmentKey) {
         let contents = &mut *self.0.borrow_mut();
-        let first = BlockKey { segment, number: 0 };
-        contents.remove_blocks(first, |key| key.segment == segment);
+        contents.remove_blocks(segment, |other| other == segment);
         while tail
             .oldest_segment()
             .is_some_and(|oldest| oldest <= segment.segment)
@@ -242,9 +249,7 @@ impl Cache {
     pub fn forget_log(&self, tail: &TailCache, log: LogId) {
         let contents = &mut *self.0.borrow_mut();
         let segment = SegmentKey::appended(log, Offset(i64::MIN));
-        contents.remove_blocks(BlockKey { segment, number: 0 }, |key| {
-            key.segment.log == log
-        });
+        contents.remove_blocks(segment, |other| other.log == log);
         while tail.oldest_stamp().is_some() {
             contents.remove_oldest_chunk(tail);
         }
@@ -441,9 +446,12 @@ impl Contents {
         self.publish();
     }
 
-    fn remove_blocks(&mut self, first: BlockKey, is_included: impl Fn(&BlockKey) -> bool) {
-        while let Some((&key, _)) = self.blocks.range(CacheKey::Local(first)..).next()
-            && matches!(key, CacheKey::Local(block) if is_included(&block))
+    fn remove_blocks(&mut self, first: SegmentKey, is_included: impl Fn(SegmentKey) -> bool) {
+        while let Some((&key, _)) = self
+            .blocks
+            .range(CacheKey::Local(first, FilePosition::ZERO)..)
+            .next()
+            && matches!(key, CacheKey::Local(segment, _) if is_included(segment))
         {
             self.remove_block(key);
         }

@@ -15,7 +15,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use block::{Block, BlockKey, RemoteSegmentKey, Retention};
+pub use block::{Block, RemoteSegmentKey, Retention};
 pub use budget::{CacheBudget, CacheShare};
 pub use contents::Cache;
 pub use tail::{TailCache, gather};

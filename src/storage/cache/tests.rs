@@ -41,9 +41,16 @@ fn cached_mib(tail: &TailCache) -> usize {
     tail.with_chunks_from(Offset(0), FilePosition::ZERO, |chunks| chunks.count()) / CHUNKS_PER_MIB
 }
 
-fn key(log: u64, number: u64) -> BlockKey {
-    let segment = SegmentKey::appended(LogId(log), Offset(0));
-    BlockKey { segment, number }
+fn segment(log: u64) -> SegmentKey {
+    SegmentKey::appended(LogId(log), Offset(0))
+}
+
+/// The cached block that holds the MiB `number` of the log's segment.
+fn block(cache: &Cache, log: u64, number: u64) -> Option<Rc<Block>> {
+    let start = FilePosition(number * READ_BLOCK_BYTES as u64);
+    cache
+        .block_from(segment(log), start)
+        .filter(|block| block.start() == start)
 }
 
 fn span(range: Range<u64>) -> Range<FilePosition> {
@@ -52,10 +59,10 @@ fn span(range: Range<u64>) -> Range<FilePosition> {
 
 fn scan_as(cache: &Cache, log: u64, numbers: Range<u64>, retention: Retention) {
     for number in numbers {
-        let (key, size) = (key(log, number), READ_BLOCK_BYTES as u64);
+        let size = READ_BLOCK_BYTES as u64;
         let whole = span(number * size..(number + 1) * size);
-        let block = cache.block(key).unwrap_or_else(|| {
-            let block = Rc::new(Block::loading(key, whole.clone(), retention));
+        let block = block(cache, log, number).unwrap_or_else(|| {
+            let block = Rc::new(Block::loading(segment(log), whole.clone(), retention));
             cache.admit_block(block.clone());
             block
         });
@@ -69,7 +76,7 @@ fn scan(cache: &Cache, log: u64, numbers: Range<u64>) {
 
 fn block_count(cache: &Cache, log: u64, numbers: Range<u64>) -> usize {
     numbers
-        .filter_map(|number| cache.block(key(log, number)))
+        .filter_map(|number| block(cache, log, number))
         .count()
 }
 
@@ -112,11 +119,7 @@ fn no_pattern_of_reads_takes_the_newest_chunks() {
         scan(&cache, 2, number..number + 1);
         let start = number * READ_BLOCK_BYTES as u64;
         let unread = span(start..start + READ_BLOCK_BYTES as u64);
-        cache.admit_block(Rc::new(Block::loading(
-            key(3, number),
-            unread,
-            Retention::Kept,
-        )));
+        cache.admit_block(Rc::new(Block::loading(segment(3), unread, Retention::Kept)));
     }
     assert!(
         cached_mib(&tail) >= 160 * 7 / 16 - 2,
@@ -203,7 +206,7 @@ fn deleted_segments_and_logs_leave_the_cache() {
     write(&cache, &tail, 70, 0..2);
     scan(&cache, 1, 0..4);
     scan(&cache, 2, 0..4);
-    cache.forget_segment(&tail, key(1, 0).segment);
+    cache.forget_segment(&tail, segment(1));
     assert_eq!(cached_mib(&tail), 2);
     assert_eq!(
         (block_count(&cache, 1, 0..4), block_count(&cache, 2, 0..4)),
@@ -256,7 +259,10 @@ fn a_transient_block_stays_only_if_another_reader_used_it() {
     let cache = cache_of(&CacheBudget::new(100 * MIB, 1));
     scan_as(&cache, 1, 0..2, Retention::Transient);
     scan(&cache, 1, 1..3);
-    (0..3).for_each(|number| cache.forget_if_transient(key(1, number)));
+    cache.forget_transient(
+        segment(1),
+        FilePosition::ZERO..=FilePosition(3 * MIB as u64),
+    );
     assert_eq!(
         (block_count(&cache, 1, 0..1), block_count(&cache, 1, 1..3)),
         (0, 2)
@@ -265,7 +271,7 @@ fn a_transient_block_stays_only_if_another_reader_used_it() {
 
 #[test]
 fn only_bytes_that_were_checked_count_as_verified() {
-    let block = Block::loading(key(1, 0), span(0..10_000), Retention::Kept);
+    let block = Block::loading(segment(1), span(0..10_000), Retention::Kept);
     block.note_verified(&span(100..200));
     block.note_verified(&span(200..300));
     assert!(block.is_verified(&span(100..300)) && !block.is_verified(&span(0..200)));

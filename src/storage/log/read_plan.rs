@@ -14,6 +14,7 @@ use crate::reading::byte_run::ByteRun;
 use crate::reading::read_steps::ReadSteps;
 use crate::segment::sealed_segment::SealedSegment;
 use crate::segment::segment_key::SegmentKey;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::planted::Planted;
@@ -69,6 +70,9 @@ pub struct SegmentRead {
     pub floor: Floor,
     pub readable: Readable,
     pub wanted: Wanted,
+    /// The last indexed batch boundary within `max_bytes` of the floor, if the segment continues
+    /// beyond those bytes.
+    pub fitting_end: Option<FilePosition>,
 }
 
 /// The readable bytes of a segment: its file up to the start of `unwritten`, followed by the in-memory bytes in `unwritten`.
@@ -219,6 +223,10 @@ impl Log {
             Some((_, Selection::Needs { .. })) | None => ReadPlan::Disk(SegmentRead {
                 key,
                 path: self.segment_path(key.segment),
+                fitting_end: at
+                    .map(|at| at.plus(wanted.max_bytes.min(READ_BLOCK_BYTES) as u64))
+                    .filter(|end| *end < readable_end)
+                    .and_then(|end| self.boundary_at_most(&floor, end)),
                 floor: from.map_or(floor, |place| Floor::At(place.position)),
                 readable: self.readable(key.segment, size, self.durable()),
                 wanted,
@@ -506,6 +514,14 @@ impl Log {
         }
         steps.take(run.piece_count());
         Some(run)
+    }
+
+    /// The last indexed batch boundary at or before `position`, in the segment of `floor`.
+    fn boundary_at_most(&self, floor: &Floor, position: FilePosition) -> Option<FilePosition> {
+        Some(match floor {
+            Floor::InIndexOf(segment) => segment.indexes_in_memory()?.boundary_at_most(position),
+            _ => self.active.indexes().offsets().boundary_at_most(position),
+        })
     }
 
     /// A batch boundary of the active segment at or before `offset`; `None` if the offset is in an older segment.

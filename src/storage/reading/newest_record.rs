@@ -74,6 +74,7 @@ impl VisibleRange<'_> {
                 key,
                 path: path.clone(),
                 floor,
+                fitting_end: None,
                 readable: readable.clone(),
                 wanted: Wanted {
                     offset: next,

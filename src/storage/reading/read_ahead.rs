@@ -1,8 +1,13 @@
-//! Reads segments through the cache, in large O_DIRECT blocks. Readers at the same position share a block, and blocks are prefetched for
-//! sequential readers.
+//! Reads segments through the cache, in O_DIRECT blocks of up to 1 MiB. Readers at the same position
+//! share a block, and a read loads only the bytes that no cached block has.
 //!
-//! If more segments are being read than the cache can hold blocks for, the space is divided equally, and each segment loads only a partial
-//! block of that size. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
+//! Bytes that are evicted before their reader returns are read twice, so two rules limit what is
+//! loaded beyond a read:
+//!
+//! - A block is at most twice as large as the cached block from which its reader comes. A reader
+//!   that is new, or has lost that block, loads only what it wants.
+//! - The segments that are being read share the cache's room equally. A segment whose share cannot
+//!   keep one read loads only what it wants. One with room for many blocks gets some prefetched.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -14,7 +19,7 @@ use bytes::Bytes;
 use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
-use crate::cache::{Block, BlockKey, Cache, Retention};
+use crate::cache::{Block, Cache, Retention};
 use crate::index::segment_indexes::SegmentIndexes;
 use crate::log::Floor;
 use crate::reading::byte_run::ByteRun;
@@ -34,6 +39,10 @@ use corelog_io::page_allocator::block_bytes;
 
 /// How many recent disk reads are tracked to count the segments being read. If more segments are being read, they count as this many.
 const RECENT_READS_MAX: usize = 1024;
+
+/// A block takes at most half of its segment's share, which is only an estimate. A read across the
+/// end of a block also holds two.
+const BLOCKS_PER_SHARE_MIN: usize = 2;
 
 /// How many blocks are prefetched for a sequential reader.
 const READ_AHEAD_BLOCKS: u64 = 3;
@@ -168,43 +177,46 @@ impl ReadAhead {
             ..
         } = &*self.shared;
         let file = files.get(segment, path, OpenMode::Existing).await?;
-        let key_of = |number| BlockKey { segment, number };
-        let first = BlockKey::holding(segment, wanted.start).number;
-        let last = BlockKey::holding(segment, FilePosition(wanted.end.0 - 1)).number;
-        let is_cached = |key: BlockKey| {
-            let block = cache.block(key);
-            block.is_some_and(|block| block.covers(&key.part_of(&wanted)))
-        };
         while self.shared.loading_bytes.get() / 2 > self.shared.loading_bytes_max
-            && !(first..=last).map(key_of).all(is_cached)
+            && !self.is_cached(segment, &wanted)
         {
             self.shared.loaded.wait().await;
         }
-        let is_sequential =
-            (first.saturating_sub(1)..=first).any(|number| cache.block(key_of(number)).is_some());
-        let reader_count = self.shared.readers.borrow().count_with(segment);
-        let share_bytes = cache.room_ahead_bytes() / reader_count;
-        let block_with = |key: BlockKey, part: Range<FilePosition>| {
-            let cached = cache.block(key).filter(|block| block.covers(&part));
-            cached.unwrap_or_else(|| {
-                let readable = key.part_of(&(FilePosition::ZERO..readable_end));
-                self.start_loading(key, &file, part_to_load(&part, share_bytes, readable))
-            })
-        };
-        let keys = (first..=last).map(key_of);
-        let mut blocks = SourceBlocks(
-            keys.map(|key| block_with(key, key.part_of(&wanted)))
-                .collect(),
+        let share_bytes = self.share_bytes(segment);
+        let previous = cache.block_from(segment, FilePosition(wanted.start.0.saturating_sub(1)));
+        let previous = previous.filter(|block| block.start() < wanted.end);
+        let wanted_bytes = (wanted.end.0 - wanted.start.0) as usize;
+        let size_bytes = load_bytes(
+            wanted_bytes,
+            previous.map(|block| block.len_bytes()),
+            share_bytes,
         );
-        let ahead = if is_sequential {
-            blocks_ahead(share_bytes)
-        } else {
-            0
+        let block_at = |position: FilePosition, wanted_end: FilePosition| {
+            let next = cache.block_from(segment, position);
+            let limit = match next {
+                Some(block) if block.start() <= position => return block,
+                Some(block) => block.start().min(readable_end),
+                None => readable_end,
+            };
+            self.start_loading(
+                segment,
+                &file,
+                part_to_load(position..wanted_end, size_bytes, limit),
+            )
         };
-        for key in (last + 1..=last + ahead).map(key_of) {
-            let part = key.part_of(&(wanted.end..readable_end));
-            if !part.is_empty() && self.shared.loading_bytes.get() < self.shared.loading_bytes_max {
-                block_with(key, part.start..part.start.plus(1));
+        let (mut blocks, mut position) = (SourceBlocks::default(), wanted.start);
+        while position < wanted.end {
+            let block = block_at(position, wanted.end);
+            position = block.end();
+            blocks.0.push(block);
+        }
+        if size_bytes == READ_BLOCK_BYTES {
+            for _ in 0..blocks_ahead(share_bytes) {
+                if position < readable_end
+                    && self.shared.loading_bytes.get() < self.shared.loading_bytes_max
+                {
+                    position = block_at(position, position.plus(1)).end();
+                }
             }
         }
         if self.retention == Retention::Kept {
@@ -220,18 +232,38 @@ impl ReadAhead {
         }
         let mut run = ByteRun::starting_at(wanted.start);
         for block in &mut blocks.0 {
-            let part = block.key().part_of(&wanted);
+            let part = run.end()..block.end().min(wanted.end);
             if let Some(bytes) = block.bytes(&part).await {
                 run.push_part(bytes, block_bytes(block.len_bytes()));
                 continue;
             }
             // The shared load has failed. Read the block again, so that this reader gets the error from its own read.
-            *block = Rc::new(Block::loading(block.key(), part, self.retention));
+            *block = Rc::new(Block::loading(segment, part, self.retention));
             let bytes = self.read_from_disk(&file, block).await?;
             block.end_loading(Some(bytes.clone()));
             run.push_part(bytes, block_bytes(block.len_bytes()));
         }
         Ok((run, blocks))
+    }
+
+    /// Whether the segment's share of the cache is too small for whole blocks.
+    pub(super) fn is_short_of_room(&self, segment: SegmentKey) -> bool {
+        self.share_bytes(segment) / BLOCKS_PER_SHARE_MIN < READ_BLOCK_BYTES
+    }
+
+    fn share_bytes(&self, segment: SegmentKey) -> usize {
+        self.shared.cache.room_ahead_bytes() / self.shared.readers.borrow().count_with(segment)
+    }
+
+    fn is_cached(&self, segment: SegmentKey, wanted: &Range<FilePosition>) -> bool {
+        let mut position = wanted.start;
+        while position < wanted.end {
+            match self.shared.cache.block_from(segment, position) {
+                Some(block) if block.start() <= position => position = block.end(),
+                _ => return false,
+            }
+        }
+        true
     }
 
     /// Records that the reader has read `batches`, which have valid CRCs. The file's readable bytes end at `file_end`.
@@ -251,17 +283,15 @@ impl ReadAhead {
         };
         // For a background reader, drop the cached blocks before this read. Keep this read's blocks unless the file has ended: the next read
         // starts at an offset index entry, which may lie in any of them.
-        let (segment, first) = (first.key().segment, first.key().number);
         let kept_from = if batches.end >= file_end {
-            last.key().number + 1
+            last.end()
         } else {
-            first
+            first.start()
         };
-        for number in first.saturating_sub(2)..kept_from {
-            self.shared
-                .cache
-                .forget_if_transient(BlockKey { segment, number });
-        }
+        let oldest = FilePosition(first.start().0.saturating_sub(2 * READ_BLOCK_BYTES as u64));
+        self.shared
+            .cache
+            .forget_transient(first.segment(), oldest..=kept_from);
     }
 
     /// Drops blocks that hold damage, so that the next attempt reads the disk again.
@@ -274,13 +304,13 @@ impl ReadAhead {
 
     fn start_loading(
         &self,
-        key: BlockKey,
+        segment: SegmentKey,
         file: &SegmentFile,
         range: Range<FilePosition>,
     ) -> Rc<Block> {
-        let block = Rc::new(Block::loading(key, range, self.retention));
+        let block = Rc::new(Block::loading(segment, range, self.retention));
         self.shared.cache.admit_block(block.clone());
-        self.shared.readers.borrow_mut().note(key.segment);
+        self.shared.readers.borrow_mut().note(segment);
         self.shared
             .loading_bytes
             .update(|bytes| bytes + block.len_bytes());
@@ -290,7 +320,7 @@ impl ReadAhead {
             this.shared
                 .loading_bytes
                 .update(|bytes| bytes - loading.len_bytes());
-            if bytes.is_none() || this.shared.files.is_retired(key.segment) {
+            if bytes.is_none() || this.shared.files.is_retired(segment) {
                 this.shared.cache.forget_block(&loading);
             }
             loading.end_loading(bytes);
@@ -306,7 +336,7 @@ impl ReadAhead {
         let MarkedBytes { bytes, has_marks } =
             read_marked(file, block.start(), block.len_bytes()).await?;
         if has_marks {
-            self.shared.marked.borrow_mut().insert(block.key().segment);
+            self.shared.marked.borrow_mut().insert(block.segment());
         }
         metrics.record_disk_read(
             bytes.len(),
@@ -363,20 +393,30 @@ fn blocks_ahead(share_bytes: usize) -> u64 {
         .min(READ_AHEAD_BLOCKS)
 }
 
-/// The range of a block's `readable` bytes to load for a read of `wanted`. That is all of them if `share_bytes`, the segment's share of the
-/// cache, covers a whole block. Otherwise it is about `share_bytes`, starting at `wanted`.
-fn part_to_load(
-    wanted: &Range<FilePosition>,
-    share_bytes: usize,
-    readable: Range<FilePosition>,
-) -> Range<FilePosition> {
-    if share_bytes >= READ_BLOCK_BYTES {
-        return readable;
+/// The size of the blocks to load for a read of `wanted_bytes`, whose reader comes from a cached block
+/// of `previous_bytes`. It is a power of two, because buffers are allocated in those sizes.
+fn load_bytes(wanted_bytes: usize, previous_bytes: Option<usize>, share_bytes: usize) -> usize {
+    let room_bytes = (share_bytes / BLOCKS_PER_SHARE_MIN).clamp(PAGE_BYTES, READ_BLOCK_BYTES);
+    let room_bytes = 1 << room_bytes.ilog2();
+    match previous_bytes {
+        Some(previous_bytes) if room_bytes >= wanted_bytes.min(READ_BLOCK_BYTES) => {
+            (2 * block_bytes(previous_bytes.max(wanted_bytes))).min(room_bytes)
+        }
+        _ => PAGE_BYTES,
     }
-    // Round down to a power of two, because buffers are allocated in those sizes.
-    let size_bytes = 1 << share_bytes.max(PAGE_BYTES).ilog2();
-    let start = FilePosition(wanted.start.0 - wanted.start.0 % PAGE_BYTES as u64);
-    start..wanted.end.max(start.plus(size_bytes)).min(readable.end)
+}
+
+/// The range of the block to load for the start of `wanted`. It ends at a multiple of `size_bytes`, so
+/// that the following blocks fill their buffers, and not after `limit`.
+fn part_to_load(
+    wanted: Range<FilePosition>,
+    size_bytes: usize,
+    limit: FilePosition,
+) -> Range<FilePosition> {
+    let size_bytes = size_bytes as u64;
+    let end_max = wanted.start.0 + READ_BLOCK_BYTES as u64;
+    let end = (wanted.end.0.next_multiple_of(size_bytes)).min(end_max - end_max % size_bytes);
+    wanted.start..FilePosition(end).min(limit)
 }
 
 #[cfg(test)]
@@ -387,13 +427,9 @@ mod tests {
 
     const BLOCK: u64 = READ_BLOCK_BYTES as u64;
 
-    fn part(wanted: Range<u64>, share_bytes: usize, readable_bytes: u64) -> Range<u64> {
+    fn part(wanted: Range<u64>, size_bytes: usize, limit: u64) -> Range<u64> {
         let wanted = FilePosition(wanted.start)..FilePosition(wanted.end);
-        let part = part_to_load(
-            &wanted,
-            share_bytes,
-            FilePosition::ZERO..FilePosition(readable_bytes),
-        );
+        let part = part_to_load(wanted, size_bytes, FilePosition(limit));
         part.start.0..part.end.0
     }
 
@@ -404,23 +440,32 @@ mod tests {
     }
 
     #[test]
-    fn a_share_below_one_block_reads_a_part_that_covers_the_wanted_bytes() {
-        assert_eq!(part(10_000..20_000, READ_BLOCK_BYTES, BLOCK), 0..BLOCK);
+    fn blocks_double_for_a_sequential_reader_up_to_half_of_its_share() {
+        const KIB: usize = 1024;
+        let kib = |previous_kib: Option<usize>, share_kib| {
+            load_bytes(
+                100 * KIB,
+                previous_kib.map(|kib| kib * KIB),
+                share_kib * KIB,
+            ) / KIB
+        };
+        let previous = [None, Some(4), Some(256), Some(1024)];
+        assert_eq!(previous.map(|size| kib(size, 8192)), [4, 256, 512, 1024]);
         assert_eq!(
-            part(10_000..20_000, READ_BLOCK_BYTES / 3, BLOCK),
-            8_192..8_192 + BLOCK / 4
+            [1024, 300, 200, 0].map(|share| kib(Some(512), share)),
+            [512, 128, 4, 4]
         );
-        assert_eq!(part(10_000..20_000, 0, BLOCK), 8_192..20_000);
     }
 
     #[test]
-    fn a_part_ends_where_the_block_or_the_readable_bytes_end() {
-        let last_page = BLOCK - 4_096..BLOCK;
+    fn a_block_ends_at_a_multiple_of_its_size_or_at_its_limit() {
+        assert_eq!(part(10_000..20_000, PAGE_BYTES, BLOCK), 10_000..20_480);
+        assert_eq!(part(10_000..70_000, 65_536, BLOCK), 10_000..131_072);
         assert_eq!(
-            part(last_page.clone(), READ_BLOCK_BYTES / 2, BLOCK),
-            last_page
+            part(10_000..3 * BLOCK, READ_BLOCK_BYTES, 9 * BLOCK),
+            10_000..BLOCK
         );
-        assert_eq!(part(0..100, READ_BLOCK_BYTES / 2, 300), 0..300);
+        assert_eq!(part(0..100, READ_BLOCK_BYTES, 300), 0..300);
     }
 
     #[test]

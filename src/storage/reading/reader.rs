@@ -59,6 +59,7 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         floor,
         readable,
         wanted,
+        fitting_end,
     } = read;
     let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
     let (mut start, base_min, first) = match floor {
@@ -76,6 +77,13 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
             .max_bytes
             .clamp(READ_BLOCK_BYTES / 16, READ_BLOCK_BYTES) as u64,
     );
+    // The start of a batch that does not fit would be evicted before the next fetch. So stop after
+    // its header, unless it is the first batch and is returned anyway.
+    if let Some(boundary) = fitting_end.filter(|boundary| *boundary > start || !wanted.first_whole)
+        && ahead.is_short_of_room(key)
+    {
+        end = boundary.max(start).plus(RECORD_BATCH_HEADER_BYTES as u64);
+    }
     while start < readable_end {
         end = end.min(readable_end);
         let (mut run, blocks) = if start < file_end {
@@ -201,6 +209,7 @@ pub async fn find_by_time(
                 key,
                 path: path.clone(),
                 floor,
+                fitting_end: None,
                 readable: readable.clone(),
                 wanted,
             };

@@ -194,5 +194,11 @@ fn the_shards_that_read_from_disk_share_the_room_to_prefetch() {
     (0..32).for_each(|shard| broker.scan(shard, 0..1));
     assert_eq!(room_mib(&broker), LIMIT_MIB / 4 / 32);
     broker.scan(0, 1..70);
+    assert_eq!(
+        room_mib(&broker),
+        LIMIT_MIB / 4 / 32,
+        "the others may return"
+    );
+    broker.scan(0, 70..LIMIT_MIB as u64 + 6);
     assert_eq!(room_mib(&broker), LIMIT_MIB / 4);
 }

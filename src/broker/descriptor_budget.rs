@@ -16,8 +16,12 @@ use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EX
 use corelog_io::descriptors::{self, OpenDescriptors};
 use corelog_tiering::StoreResources;
 
-/// Client connections get at most this percentage of the descriptors that remain after the reserve and the admin share. Segment files get the rest.
+/// With one shard, client connections get at most this percentage of the descriptors that remain
+/// after the reserve and the admin share. Segment files get the rest.
 const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
+
+/// With more shards, connections keep their number as long as it is within this percentage.
+const KEPT_CONNECTIONS_PERCENT_MAX: u64 = 60;
 
 /// The reserve for the whole process: the directory lock, the controller's executor, the metadata log with its snapshot and directory, the
 /// admin listener with its runtime, process metrics, signals, a log file, and a few descriptors that libraries open briefly.
@@ -151,6 +155,12 @@ pub(crate) fn already_open() -> u64 {
     })
 }
 
+/// An upper bound on the connections of any budget under the open file limit `limit`.
+pub(crate) fn connections_at_most(config: &BrokerConfig, limit: u64) -> usize {
+    let by_files = limit.saturating_mul(CONNECTION_DESCRIPTORS_PERCENT_MAX) / 100;
+    by_files.min(config.connections_max.into()) as usize
+}
+
 impl DescriptorBudget {
     /// Raises the process's open file limit as far as allowed, and divides it among the uses. Call this before the process opens many files.
     pub fn of_process(
@@ -158,11 +168,13 @@ impl DescriptorBudget {
         shard_count: usize,
     ) -> Result<Self, TooFewDescriptors> {
         let limit = descriptors::raise_limit();
-        let mut demand = Demand::of(config, shard_count, already_open());
+        let mut open_count = already_open();
         if matches!(config.schema_registry(), Ok(Some(_))) {
-            demand.already_open += registry_connections(limit) as u64 + REGISTRY_RESERVE;
+            open_count += registry_connections(limit) as u64 + REGISTRY_RESERVE;
         }
-        let budget = Self::divide(limit, demand)?;
+        let budget = Self::for_shards(limit, shard_count, |count| {
+            Demand::of(config, count, open_count)
+        })?;
         tracing::debug!(
             limit,
             reserve = budget.reserve,
@@ -174,7 +186,28 @@ impl DescriptorBudget {
         Ok(budget)
     }
 
+    fn for_shards(
+        limit: u64,
+        shard_count: usize,
+        demand_of: impl Fn(usize) -> Demand,
+    ) -> Result<Self, TooFewDescriptors> {
+        let of_one_shard = Self::divide(limit, demand_of(1));
+        let demand = Demand {
+            connections_max: of_one_shard.map_or(0, |budget| budget.connections as u64),
+            ..demand_of(shard_count)
+        };
+        Self::divide_at(limit, demand, KEPT_CONNECTIONS_PERCENT_MAX)
+    }
+
     pub fn divide(limit: u64, demand: Demand) -> Result<Self, TooFewDescriptors> {
+        Self::divide_at(limit, demand, CONNECTION_DESCRIPTORS_PERCENT_MAX)
+    }
+
+    fn divide_at(
+        limit: u64,
+        demand: Demand,
+        connections_percent_max: u64,
+    ) -> Result<Self, TooFewDescriptors> {
         let shards = demand.shard_count as u64;
         let (reserve, needed) = (demand.reserve(), demand.needed());
         if limit < needed {
@@ -190,7 +223,7 @@ impl DescriptorBudget {
             .clamp(ADMIN_MIN, ADMIN_CONNECTIONS_MAX as u64)
             .min(divided - least_of_others);
         let rest = divided - admin;
-        let connections = (rest * CONNECTION_DESCRIPTORS_PERCENT_MAX / 100)
+        let connections = (rest * connections_percent_max / 100)
             .min(demand.connections_max)
             .clamp(CONNECTIONS_MIN, rest - shards * SEGMENTS_PER_SHARD_MIN);
         Ok(Self {
@@ -256,6 +289,16 @@ mod tests {
             let refused = DescriptorBudget::divide(needed - 1, demand(shard_count)).unwrap_err();
             assert_eq!((refused.limit, refused.needed), (needed - 1, needed));
         }
+    }
+
+    #[test]
+    fn more_shards_keep_the_connections_of_one() {
+        let counts = [1, 2, 15, 63].map(|count| {
+            DescriptorBudget::for_shards(20_000, count, demand)
+                .unwrap()
+                .connections
+        });
+        assert_eq!(counts, [counts[0]; 4]);
     }
 
     #[test]

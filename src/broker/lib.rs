@@ -245,6 +245,7 @@ impl Broker {
             .map(|it| resolve(&it.bind))
             .collect::<Result<_, _>>()?;
         let parts = NodeParts {
+            connection_limit_name: memory.connection_limit_name(&config, descriptors.connections),
             peer_listener: resolve(&config.cluster.peer_listener)?,
             cluster: cluster.clone(),
             config,

@@ -11,6 +11,8 @@
 //!
 //! Four components refuse clients at their limits: requests, groups, decompression and connections. They are rarely full, so their limits
 //! are higher than their shares: as high as if the cache used no memory. If they do use that much, `memory_watch` shrinks the cache.
+//! Connections belong to no shard, so they get the limit of a broker with one shard. The other three
+//! share what that leaves.
 
 use std::path::PathBuf;
 
@@ -50,9 +52,8 @@ const REPLICATION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 /// Each in-flight replication byte costs this many bytes of the memory budget, because its buffer may be up to twice as large as its content.
 const REPLICATION_COST: usize = 2;
 
-/// Connections may use at least 1/10 of the memory above the minimums. A proportional share alone would shrink with each shard, because
-/// every shard asks for request memory.
-const CONNECTIONS_PART: u64 = 10;
+/// Connections may use at most 1/3 of the memory limit.
+const CONNECTIONS_PART: u64 = 3;
 
 const MIB: u64 = 1024 * 1024;
 
@@ -97,6 +98,8 @@ const ELASTIC_NAMES: [&str; 14] = [
     "connections",
 ];
 const CACHING_PART_COUNT: usize = 3;
+/// The index of the first of the components that refuse clients at their limits.
+const FIRST_REFUSING_PART: usize = 10;
 
 /// The preferred amount of pre-faulted memory is the cache's size divided by this, so that a small cache gives a small memory footprint.
 const CACHE_RESERVE_PART: u64 = 4;
@@ -174,8 +177,21 @@ impl MemoryBudget {
         shard_count: usize,
         connections_max: usize,
     ) -> Result<Self, TooLittleMemory> {
+        Self::within(
+            MemoryLimit::in_force(),
+            config,
+            shard_count,
+            connections_max,
+        )
+    }
+
+    pub(crate) fn within(
+        limit: MemoryLimit,
+        config: &BrokerConfig,
+        shard_count: usize,
+        connections_max: usize,
+    ) -> Result<Self, TooLittleMemory> {
         let demand = Self::demand(config, shard_count, connections_max);
-        let limit = MemoryLimit::in_force();
         let store_bytes = store_bytes(config, shard_count, limit.bytes);
         let mut budget = Self::divide_beside(limit, demand, store_bytes)?;
         budget
@@ -258,18 +274,18 @@ impl MemoryBudget {
             cleaner_keys,
             ..,
         ] = given.map(to_usize);
-        let uncached_above: u64 = elastic[CACHING_PART_COUNT..]
-            .iter()
-            .map(|it| it.above_bytes())
+        let working_above: u64 = (CACHING_PART_COUNT..FIRST_REFUSING_PART)
+            .map(|index| given[index] - elastic[index].least_bytes)
             .sum();
-        let [.., of_connections] = elastic;
-        let connections = (of_connections.given(above_least, uncached_above))
-            .max(of_connections.least_bytes + above_least / CONNECTIONS_PART)
-            .min(of_connections.wanted_bytes);
-        let beside_connections = above_least - (connections - of_connections.least_bytes);
-        let others_above = uncached_above - of_connections.above_bytes();
-        let [.., requests, groups, decompression, _] =
-            elastic.map(|part| to_usize(part.given(beside_connections, others_above)));
+        let [.., requests, groups, decompression, of_connections] = elastic;
+        let for_refusing = above_least - working_above + of_connections.least_bytes;
+        let connections = Requirements::connection_bytes(limit.bytes, demand).min(for_refusing);
+        let others = [requests, groups, decompression];
+        let others_above = others.iter().map(|part| part.above_bytes()).sum();
+        let [requests, groups, decompression] = others.map(|part| {
+            let without_cache = part.given(above_least, uncached_above(&elastic));
+            to_usize(without_cache.min(part.given(for_refusing - connections, others_above)))
+        });
         let process = [
             ("margin", margin_bytes),
             ("process", fixed_bytes),
@@ -330,11 +346,23 @@ impl MemoryBudget {
         });
         let parts: Vec<_> = parts.collect();
         format!(
-            "{} MiB{}: {}",
+            "{} MiB{}: {}; room for {} connections",
             self.limit.bytes / MIB,
             describe_source(&self.limit),
-            parts.join(", ")
+            parts.join(", "),
+            self.connections
         )
+    }
+
+    /// Names what limits the broker to `connections`, if the open file limit allows `by_files`.
+    pub fn connection_limit_name(&self, config: &BrokerConfig, by_files: usize) -> &'static str {
+        if self.connections >= config.connections_max as usize {
+            "max.connections at startup"
+        } else if self.connections < by_files {
+            "the memory limit"
+        } else {
+            "the open file limit"
+        }
     }
 
     /// Returns a warning if `log.tail.cache.bytes` does not fit into the budget.
@@ -413,6 +441,21 @@ impl Requirements {
         self.margin_bytes + self.fixed_bytes + self.cache.least_bytes + least_bytes
     }
 
+    /// The limit on the memory of connections, which does not depend on the number of shards.
+    fn connection_bytes(limit_bytes: u64, demand: Demand) -> u64 {
+        let of_one_shard = Self::of(
+            limit_bytes,
+            Demand {
+                shard_count: 1,
+                ..demand
+            },
+        );
+        let above_least = limit_bytes.saturating_sub(of_one_shard.needed_bytes());
+        let [.., connections] = of_one_shard.elastic;
+        let bytes = connections.given(above_least, uncached_above(&of_one_shard.elastic));
+        bytes.min(limit_bytes / CONNECTIONS_PART)
+    }
+
     /// Returns the lowest memory limit with which a broker starts. The needed memory includes a safety margin that grows with the limit, but
     /// more slowly, so the loop converges.
     fn lowest_limit(demand: Demand) -> u64 {
@@ -457,6 +500,14 @@ impl Elastic {
         let given_above = own_above * u128::from(above_least) / u128::from(wanted_above);
         self.least_bytes + u64::try_from(given_above).expect("a share is no larger than the total")
     }
+}
+
+/// What the components that are no mere optimizations would like beyond their minimums.
+fn uncached_above(elastic: &[Elastic]) -> u64 {
+    elastic[CACHING_PART_COUNT..]
+        .iter()
+        .map(|part| part.above_bytes())
+        .sum()
 }
 
 /// The memory reserved for the tiered storage client, or 0 if tiered storage is disabled. It does not shrink with the other components.

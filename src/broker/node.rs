@@ -68,6 +68,8 @@ pub struct NodeParts {
     /// The cache budget that all shards share.
     pub cache: CacheBudget,
     pub connections_max: usize,
+    /// What `connections_max` comes from, for the log line of a refusal.
+    pub connection_limit_name: &'static str,
     pub open_segments_per_shard: usize,
     pub metrics: MetricsRegistry,
     pub readiness: Arc<Readiness>,
@@ -145,7 +147,8 @@ impl JoiningNode {
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
         }
-        let connection_rules = ConnectionRules::new(&parts.config, parts.shard_cores.len())?;
+        let connection_rules = ConnectionRules::new(&parts.config, parts.shard_cores.len())?
+            .limited_by(parts.connection_limit_name);
         let bound = bind_all(&parts)?;
         let listener = bind_peer_listener(&mut parts, image.as_ref())?;
         let clock = Clock::system();

@@ -1,7 +1,8 @@
 //! Finds how many shards `cores=auto` may run within the process's memory and file descriptors.
 //!
 //! A broker with as many shards as barely fit would have no cache and would accept few connections. So the broker's minimum needs may take
-//! at most two thirds of the memory limit and of the open file limit.
+//! at most two thirds of the memory limit and of the open file limit. No further shard may take
+//! memory from connections either.
 
 use super::descriptor_budget::{self, Demand};
 use super::memory_budget::MemoryBudget;
@@ -36,10 +37,24 @@ impl ShardLimit {
         files_max: u64,
         files_open: u64,
     ) -> Option<Self> {
+        let connections_max = descriptor_budget::connections_at_most(config, files_max);
+        let connections_with = |count| {
+            let limit = MemoryLimit {
+                bytes: memory_bytes,
+                source: None,
+            };
+            let budget = MemoryBudget::within(limit, config, count, connections_max);
+            budget.map_or(0, |budget| budget.connections)
+        };
+        let fitting_count = most_shards(wanted_count, memory_bytes, |count| {
+            MemoryBudget::needed_bytes(config, count, memory_bytes)
+        });
+        let keeps_connections = |count: &usize| connections_with(*count) >= connections_with(1);
         let by_memory = Self {
-            count: most_shards(wanted_count, memory_bytes, |count| {
-                MemoryBudget::needed_bytes(config, count, memory_bytes)
-            }),
+            count: (1..=fitting_count)
+                .rev()
+                .find(keeps_connections)
+                .unwrap_or(1),
             resource: format!("the memory limit of {} MiB", memory_bytes >> 20),
         };
         let by_files = Self {
@@ -97,8 +112,35 @@ mod tests {
             );
         }
         assert_eq!(previous_count, 127);
-        assert_eq!(ShardLimit::within(&config, 2, 300 * MIB, u64::MAX, 0), None);
+        assert_eq!(ShardLimit::within(&config, 2, 340 * MIB, u64::MAX, 0), None);
         assert_eq!(ShardLimit::within(&config, 1, 0, 0, 0), None);
+    }
+
+    #[test]
+    fn more_cores_never_lower_the_connections() {
+        let mut config = BrokerConfig::default();
+        for connections_max in [10_000, 100_000] {
+            config.connections_max = connections_max;
+            for bytes in [250, 300, 340, 400, 512, 1_024, 2_048, 4_096, 16_384].map(|mib| mib * MIB)
+            {
+                let counts = [1, 2, 3, 7, 15, 63, 127].map(|wanted_count| {
+                    let limit = ShardLimit::within(&config, wanted_count, bytes, 1 << 20, 0);
+                    let count = limit.map_or(wanted_count, |limit| limit.count);
+                    let limit = MemoryLimit {
+                        bytes,
+                        source: None,
+                    };
+                    let budget =
+                        MemoryBudget::within(limit, &config, count, connections_max as usize);
+                    (count, budget.unwrap().connections)
+                });
+                println!("{} {counts:?}", bytes / MIB);
+                assert!(
+                    counts.is_sorted_by_key(|(_, connections)| connections),
+                    "{counts:?}"
+                );
+            }
+        }
     }
 
     #[test]

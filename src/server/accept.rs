@@ -380,12 +380,15 @@ impl State {
             return;
         }
         if let Some(suppressed) = self.refusals.try_log(self.now()) {
+            let (connections_max, limit_name) = match self.descriptors.count_max() {
+                count if count < connections_max => (count, self.rules.limit_name),
+                _ => (connections_max, "max.connections"),
+            };
             tracing::warn!(
                 %peer,
-                connections_max = connections_max.min(self.descriptors.count_max()),
+                connections_max,
                 unlogged_before = suppressed,
-                "connection refused: too many connections (the limit is max.connections, or lower \
-                 if the open file limit requires it)"
+                "connection refused: too many connections for {limit_name}"
             );
         }
     }

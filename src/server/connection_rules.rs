@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::accept::NewConnection;
 use crate::connection_rates::ConnectionRates;
+use crate::large_requests::LargeRequests;
 use crate::per_ip::{ConnectionsPerIp, UnresolvedOverride};
 use crate::shard_choice::ShardChoice;
 use corelog_api::sasl_session::ListenerLogin;
@@ -13,7 +14,6 @@ use corelog_controller::ScramChange;
 use corelog_io::descriptors::DescriptorShare;
 use corelog_io::worker_pool::WorkerPool;
 use corelog_sasl::{Authenticator, SetupError};
-use corelog_shard::shared_budgets::Pool;
 
 /// Password and token checks get one worker thread per this many shards, and at least one thread.
 pub const SHARDS_PER_LOGIN_WORKER: usize = 4;
@@ -39,7 +39,9 @@ pub struct ConnectionRules {
     pub(super) listeners: Vec<ListenerRules>,
     pub(super) shard_count: usize,
     /// The memory for requests that are larger than one shard's.
-    pub(super) large_requests: Pool,
+    pub(super) large_requests: LargeRequests,
+    /// What limited the broker's connections at its start.
+    pub(super) limit_name: &'static str,
     pub(super) shard_choice: ShardChoice<NewConnection>,
 }
 
@@ -76,9 +78,14 @@ impl ConnectionRules {
             rates: ConnectionRates::default(),
             listeners,
             shard_count,
-            large_requests: Pool::default(),
+            large_requests: LargeRequests::default(),
+            limit_name: "max.connections",
             shard_choice: ShardChoice::new(shard_count, config.listeners.len()),
         })
+    }
+
+    pub fn limited_by(self, limit_name: &'static str) -> Self {
+        Self { limit_name, ..self }
     }
 
     /// Lets the users of `sasl.scram.initial.users.file` log in until the cluster has stored its first SCRAM users. Later calls do nothing.

@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use futures_lite::future;
 
+use crate::large_requests::{LargeRequests, Loan};
 use corelog_base::model::limits::{
     REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
 };
 use corelog_io::event::Event;
-use corelog_shard::shared_budgets::{Pool, Reservation};
 
 /// The most dispatched but unanswered requests per connection. At the limit the shard stops reading from the connection.
 const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
@@ -33,7 +33,7 @@ pub struct ShardQuota {
     /// Notified when a connection begins to wait for the shard's request memory.
     starved: Event,
     /// The memory that all shards share for requests above `bytes_max`, and its size.
-    large_requests: Option<(Pool, usize)>,
+    large_requests: Option<(LargeRequests, usize)>,
 }
 
 /// One connection's limits on request memory and in-flight requests. Its usage also counts towards the shard's limits.
@@ -50,6 +50,9 @@ struct Usage {
     released: Event,
     /// Used only in a shard's usage: whether one of its connections holds the `OverdraftPass`, the right to exceed the shard's memory limit.
     is_pass_taken: Cell<bool>,
+    /// Used only in a shard's usage: the part of `bytes` that is borrowed, and so leaves the shard's
+    /// own memory free.
+    borrowed_bytes: Cell<usize>,
 }
 
 /// Holds a part of the connection's and the shard's limits on request memory and in-flight requests, until it is dropped.
@@ -60,7 +63,7 @@ pub struct Permit {
     /// The memory that the decoded request needs in addition to `bytes`.
     decoded_bytes: usize,
     requests: usize,
-    loan: Option<Reservation>,
+    loan: Option<Borrowed>,
 }
 
 /// The request memory that a connection has reserved for a partly received frame.
@@ -68,13 +71,27 @@ pub struct Permit {
 pub struct Unfinished {
     permit: Option<Permit>,
     pass: Option<OverdraftPass>,
-    /// The memory for the whole frame, if it is larger than the shard's request memory.
-    loan: Option<Reservation>,
+    /// The memory for the frame's buffer, if the frame is larger than the shard's request memory.
+    loan: Option<Borrowed>,
 }
 
 /// The right to receive the rest of a frame although the shard's request memory is used up. One connection at a time holds it. This prevents
 /// a deadlock: partial frames may fill all request memory, and they free none until they are complete.
 struct OverdraftPass(ShardQuota);
+
+/// A loan that counts towards its shard's `borrowed_bytes`.
+struct Borrowed {
+    loan: Loan,
+    shard: Rc<Usage>,
+}
+
+impl Drop for Borrowed {
+    fn drop(&mut self) {
+        self.shard
+            .borrowed_bytes
+            .update(|bytes| bytes - self.loan.bytes());
+    }
+}
 
 impl Default for ShardQuota {
     /// A quota with the largest limit on request memory, for a broker with ample memory.
@@ -94,7 +111,7 @@ impl ShardQuota {
     }
 
     /// Makes a request that is larger than the shard's limit wait for its memory in `pool`, which has `pool_bytes`.
-    pub(crate) fn borrowing_from(mut self, pool: Pool, pool_bytes: usize) -> Self {
+    pub(crate) fn borrowing_from(mut self, pool: LargeRequests, pool_bytes: usize) -> Self {
         self.large_requests = Some((pool, pool_bytes));
         self
     }
@@ -120,7 +137,7 @@ impl ShardQuota {
     }
 
     pub(crate) fn has_no_bytes_left(&self) -> bool {
-        self.used_bytes() >= self.bytes_max
+        self.used_bytes() >= self.bytes_max + self.used.borrowed_bytes.get()
     }
 
     fn take_pass(&self) -> Option<OverdraftPass> {
@@ -133,7 +150,7 @@ impl ShardQuota {
 }
 
 impl ConnectionQuota {
-    /// If a frame is larger than the shard's request memory, waits until the broker has memory for all its `frame_bytes`. It waits before
+    /// If a frame is larger than the shard's request memory, borrows `wanted_bytes` from the broker. It waits before
     /// its buffer grows, and so keeps no memory from the shard's other requests. Call this before
     /// [`Self::ready_to_receive`], with the same `wanted_bytes`.
     pub(crate) async fn borrow_if_large(
@@ -144,12 +161,18 @@ impl ConnectionQuota {
     ) {
         if frame_bytes > self.shard.bytes_max
             && wanted_bytes > 0
-            && unfinished.loan.is_none()
             && let Some((pool, pool_bytes)) = &self.shard.large_requests
         {
             unfinished.pass = None;
-            let loan = pool.reserve(frame_bytes.min(*pool_bytes), *pool_bytes);
-            unfinished.loan = Some(loan.await);
+            let Borrowed { loan, shard } = unfinished.loan.get_or_insert_with(|| Borrowed {
+                loan: pool.loan(frame_bytes, *pool_bytes),
+                shard: self.shard.used.clone(),
+            });
+            let before_bytes = loan.bytes();
+            loan.grow_to(wanted_bytes).await;
+            shard
+                .borrowed_bytes
+                .update(|bytes| bytes + loan.bytes() - before_bytes);
         }
     }
 
@@ -326,11 +349,11 @@ mod tests {
 
     #[test]
     fn frames_above_a_shards_limit_wait_for_the_memory_that_all_shards_share() {
-        let pool = Pool::default();
+        let pool = LargeRequests::default();
         let shards = [(); 2].map(|()| ShardQuota::new(100).borrowing_from(pool.clone(), 1_000));
         let [one, other] = shards.each_ref().map(ShardQuota::connection);
         let (mut first, mut second) = (Unfinished::default(), Unfinished::default());
-        block_on(one.borrow_if_large(&mut first, 200, 600));
+        block_on(one.borrow_if_large(&mut first, 600, 600));
         let _full = shards[0].connection().take_bytes(100);
         assert!(is_received(&one, &mut first, 600), "the loan covers it");
 
@@ -344,6 +367,19 @@ mod tests {
         assert_eq!(block_on(poll_once(&mut waiting)), None);
         request.release_bytes();
         assert_eq!(block_on(poll_once(&mut waiting)), Some(()));
+    }
+
+    #[test]
+    fn a_paused_large_frame_leaves_its_shard_s_memory_to_other_connections() {
+        let shard = ShardQuota::new(100).borrowing_from(LargeRequests::default(), 1_000);
+        let (paused, mut frame) = (shard.connection(), Unfinished::default());
+        block_on(paused.borrow_if_large(&mut frame, 400, 600));
+        assert!(is_received(&paused, &mut frame, 400));
+        let other = shard.connection();
+        assert!(is_received(&other, &mut Unfinished::default(), 50));
+        drop(frame);
+        let _full = shard.connection().take_bytes(100);
+        assert!(!is_received(&other, &mut Unfinished::default(), 50));
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub mod connection_rules;
 pub mod frame_receiver;
 pub mod handshake;
 pub mod in_flight;
+mod large_requests;
 pub mod login;
 pub mod pace;
 pub mod pending_logins;

@@ -1,13 +1,19 @@
 """The cache and the memory for requests belong to the broker, so one partition gets as much of them on many shards as on two."""
 
+import contextlib
 import os
 import pathlib
 import re
+import resource
+import select
+import struct
+import subprocess
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import large_machine, memory_limit
 from harness.clusters import StartCluster
+from harness.group_wire import Wire
 from harness.local_cluster import LocalCluster, until
 
 MIB = 1 << 20
@@ -95,5 +101,45 @@ def test_a_request_above_a_shards_memory_is_accepted_replicated_and_served(
             large_machine.create_topic(cluster, "large", 2)
             write(cluster, "large", 2, 6, 50_000_000)
             read(cluster, "large", 2, 6)
+        finally:
+            cluster.script("stop")
+
+
+@pytest.mark.parametrize("memory_mib", [400, pytest.param(2048, marks=LONG)])
+def test_more_cpus_allow_no_fewer_connections_and_preflight_and_the_refusal_agree(
+    start_cluster: StartCluster, binary: str, folder: pathlib.Path, memory_mib: int
+) -> None:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with memory_limit.limited(pathlib.Path(binary), memory_mib * MIB, folder / "limited") as limited:
+        cache = f"log.tail.cache.bytes={64 * MIB}"
+        counts: list[int] = []
+        for cpu_count in (1, 2, 16):
+            launcher = large_machine.launcher(str(limited), folder, [cpu_count])
+            command = [str(launcher), "preflight", "--data", str(folder / "unused"), "--set", cache]
+            said = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+            counts += map(int, re.findall(r"(\d+) for connections \(set by the memory limit\)", " ".join(said.split())))
+        assert counts == counts[:1] * 3 and counts
+        cluster = start_cluster(1, [*large_machine.CONFIGS, "cores=auto", cache], binary=str(launcher))
+        try:
+            with contextlib.ExitStack() as connections:
+                for _ in range(counts[0] + 1):
+                    connections.enter_context(Wire(cluster.bootstrap))
+                refusal = rf"too many connections for the memory limit.*connections_max={counts[0]}\b"
+                until("a connection is refused", lambda: re.search(refusal, cluster.path(1, "broker.log").read_text()))
+        finally:
+            cluster.script("stop")
+
+
+@LONG
+def test_paused_uploads_do_not_delay_another_large_request(start_cluster: StartCluster, binary: str, folder: pathlib.Path) -> None:
+    with memory_limit.limited(pathlib.Path(binary), 2048 * MIB, folder / "limited") as limited:
+        cluster = start(start_cluster, str(limited), folder, [15])
+        try:
+            large_machine.create_topic(cluster, "large", 1)
+            with Wire(cluster.bootstrap) as one, Wire(cluster.bootstrap) as other, Wire(cluster.bootstrap) as third:
+                for paused in one, other, third:
+                    paused.socket.sendall(struct.pack(">i", 60_000_000) + bytes(300_000))
+                write(cluster, "large", 1, 1, 25_000_000)
+                assert not select.select([one.socket, other.socket, third.socket], [], [], 0)[0], "no upload has timed out"
         finally:
             cluster.script("stop")

@@ -457,6 +457,7 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         },
         cache: CacheBudget::new(setup.tail_cache_bytes, setup.shard_count),
         connections_max: 100,
+        connection_limit_name: "the simulation",
         open_segments_per_shard: 24,
         metrics: MetricsRegistry::new(shard_count),
         readiness: Arc::new(Readiness::default()),

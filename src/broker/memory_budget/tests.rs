@@ -81,6 +81,53 @@ fn more_shards_do_not_lower_the_connections_of_a_server() {
 }
 
 #[test]
+fn the_limits_that_refuse_clients_fit_into_memory_together_once_the_cache_has_shrunk() {
+    for shard_count in [1, 2, 11, 30, 63] {
+        for (mib, connections_max) in (256..20_000)
+            .step_by(61)
+            .zip([8_000, 400_000].into_iter().cycle())
+        {
+            let asking = Demand {
+                connections_max,
+                ..demand(shard_count)
+            };
+            let Ok(budget) = MemoryBudget::divide(limit(mib * MIB), asking) else {
+                continue;
+            };
+            let is_fixed = |name| {
+                ["margin", "process"].contains(name)
+                    || ELASTIC_NAMES[CACHING_PART_COUNT..FIRST_REFUSING_PART].contains(name)
+            };
+            let fixed = budget.parts.iter().filter(|(name, _)| is_fixed(name));
+            let share = &budget.share;
+            let of_shard = share.request_bytes * REQUEST_COST as usize
+                + share.group_bytes
+                + share.decompression_window_bytes * DECOMPRESS_WINDOWS_PER_SHARD;
+            let refusing = shard_count * of_shard + budget.connections * RECV_BUF_BYTES_MIN;
+            let bytes = fixed.map(|(_, bytes)| bytes).sum::<u64>() + refusing as u64;
+            assert!(bytes + CACHE_BYTES_MIN <= mib * MIB, "{budget:?}");
+        }
+    }
+}
+
+#[test]
+fn the_limit_on_connections_is_named_by_its_cause() {
+    let config = BrokerConfig::default();
+    let names = [(2, 8_000), (24, 8_000), (24, 10_000)].map(|(gib, by_files)| {
+        let budget = MemoryBudget::within(limit(gib * GIB), &config, 2, by_files).unwrap();
+        budget.connection_limit_name(&config, by_files)
+    });
+    assert_eq!(
+        names,
+        [
+            "the memory limit",
+            "the open file limit",
+            "max.connections at startup"
+        ]
+    );
+}
+
+#[test]
 fn a_larger_cache_does_not_lower_the_limits_that_refuse_clients() {
     // For each memory limit: the connection limit and the group coordinators' memory that a broker would get with a cache of only 1/16 of it.
     for (gib, connections, group_mib) in [(1, 1_620, 38), (2, 3_470, 122), (4, 6_130, 406)] {

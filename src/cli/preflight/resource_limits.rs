@@ -19,10 +19,17 @@ pub(super) fn open_files(config: &BrokerConfig) -> Finding {
         Ok(budget) => budget,
         Err(too_few) => return Finding::fail(CHECK, too_few.to_string(), RAISE_OPEN_FILES),
     };
+    let memory = MemoryBudget::of_process(config, shard_count(config), budget.connections);
+    let connections = match memory {
+        Ok(memory) => {
+            let cause = memory.connection_limit_name(config, budget.connections);
+            format!("{} for connections (set by {cause})", memory.connections)
+        }
+        Err(_) => format!("{} for connections", budget.connections),
+    };
     let found = format!(
-        "at most {}: {} for connections, {} for segment files",
+        "at most {}: {connections}, {} for segment files",
         budget.limit,
-        budget.connections,
         budget.segments()
     );
     if budget.limit < OPEN_FILES_ADVISED {
@@ -39,7 +46,9 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "memory";
     const RAISE: &str = "give the machine or container more memory (docker run --memory; in a pod: resources.limits.memory; for a systemd service: \
          MemoryMax), or lower the cores config";
-    let connections_max = config.connections_max as usize;
+    let descriptors = DescriptorBudget::of_process(config, shard_count(config));
+    let connections_max =
+        descriptors.map_or(config.connections_max as usize, |budget| budget.connections);
     let budget = match MemoryBudget::of_process(config, shard_count(config), connections_max) {
         Ok(budget) => budget,
         Err(too_little) => return Finding::fail(CHECK, too_little.to_string(), RAISE),

@@ -9,11 +9,11 @@ cases:
   - name: fixed-rate
     what: 16 partitions and one consumer; 100 MB/s.
     run: 1-topic-16-partitions-1kb --rate 100MB/s
-      --duration 20s --warmup 8s --read-duration 0s --audit watermark --baseline-seconds 0s
+      --duration 30s --warmup 8s --read-duration 0s --audit watermark --baseline-seconds 0s
   - name: small-batches
     what: 100 partitions, 16 KiB batches and one consumer; 50 MB/s.
     run: 1-topic-100-partitions-1kb --rate 50MB/s --batch-bytes 16KiB
-      --duration 20s --warmup 12s --read-duration 0s --audit watermark --baseline-seconds 0s
+      --duration 30s --warmup 12s --read-duration 0s --audit watermark --baseline-seconds 0s
   - name: backlog-in-memory
     what: Repeated reads of the newest 256 MB of a log that fits in the cache.
     run: 1-topic-16-partitions-1kb --rate 150MB/s --linger-ms 20 --recent-bytes 256MB

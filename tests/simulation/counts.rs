@@ -113,6 +113,10 @@ impl Counts {
             ("assignment", self.assignments),
             ("truncation", self.truncations),
             ("wrap of a journal ring", reached(Reached::RingWrapped)),
+            (
+                "early wrap of an ack buffer",
+                reached(Reached::AckBufferWrappedEarly),
+            ),
             ("bypass of the journal", reached(Reached::JournalBypassed)),
             ("replay of the journal", reached(Reached::JournalReplayed)),
             ("flush of whole pages", reached(Reached::LastPageDeferred)),

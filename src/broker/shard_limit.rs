@@ -112,7 +112,7 @@ mod tests {
             );
         }
         assert_eq!(previous_count, 127);
-        assert_eq!(ShardLimit::within(&config, 2, 340 * MIB, u64::MAX, 0), None);
+        assert_eq!(ShardLimit::within(&config, 2, 400 * MIB, u64::MAX, 0), None);
         assert_eq!(ShardLimit::within(&config, 1, 0, 0, 0), None);
     }
 
@@ -134,7 +134,6 @@ mod tests {
                         MemoryBudget::within(limit, &config, count, connections_max as usize);
                     (count, budget.unwrap().connections)
                 });
-                println!("{} {counts:?}", bytes / MIB);
                 assert!(
                     counts.is_sorted_by_key(|(_, connections)| connections),
                     "{counts:?}"

@@ -12,6 +12,7 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import large_machine, memory_limit
+from harness.broker import Corelog
 from harness.clusters import StartCluster
 from harness.group_wire import Wire
 from harness.local_cluster import LocalCluster, until
@@ -107,27 +108,27 @@ def test_a_request_above_a_shards_memory_is_accepted_replicated_and_served(
 
 @pytest.mark.parametrize("memory_mib", [400, pytest.param(2048, marks=LONG)])
 def test_more_cpus_allow_no_fewer_connections_and_preflight_and_the_refusal_agree(
-    start_cluster: StartCluster, binary: str, folder: pathlib.Path, memory_mib: int
+    binary: str, folder: pathlib.Path, memory_mib: int
 ) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with memory_limit.limited(pathlib.Path(binary), memory_mib * MIB, folder / "limited") as limited:
-        cache = f"log.tail.cache.bytes={64 * MIB}"
         counts: list[int] = []
         for cpu_count in (1, 2, 16):
             launcher = large_machine.launcher(str(limited), folder, [cpu_count])
-            command = [str(launcher), "preflight", "--data", str(folder / "unused"), "--set", cache]
+            command = [str(launcher), "preflight", "--data", str(folder / "unused")]
             said = subprocess.run(command, capture_output=True, text=True, check=False).stdout
             counts += map(int, re.findall(r"(\d+) for connections \(set by the memory limit\)", " ".join(said.split())))
         assert counts == counts[:1] * 3 and counts
-        cluster = start_cluster(1, [*large_machine.CONFIGS, "cores=auto", cache], binary=str(launcher))
+        broker = Corelog(str(launcher), folder, ["log.journal.bytes=1048576"], cache_bytes=None)
         try:
+            broker.start()
             with contextlib.ExitStack() as connections:
                 for _ in range(counts[0] + 1):
-                    connections.enter_context(Wire(cluster.bootstrap))
+                    connections.enter_context(Wire(broker.bootstrap))
                 refusal = rf"too many connections for the memory limit.*connections_max={counts[0]}\b"
-                until("a connection is refused", lambda: re.search(refusal, cluster.path(1, "broker.log").read_text()))
+                until("a connection is refused", lambda: re.search(refusal, broker.log_path.read_text()))
         finally:
-            cluster.script("stop")
+            broker.kill9()
 
 
 @LONG

@@ -36,6 +36,7 @@ use crate::scenario::Report;
 use crate::shard_counts::ShardCounts;
 use crate::wire::Client;
 
+pub mod distance;
 mod held_fetches;
 
 const TOPIC: &str = "throttled";
@@ -74,6 +75,25 @@ pub fn run(seed: u64) -> Report {
 
 /// Returns `None` if the simulation has failed.
 fn play(stage: &mut Stage) -> Option<()> {
+    let clients = form_cluster(stage)?;
+    let lagging = clients.lagging;
+    stage.kill(lagging as usize);
+    await_isr(stage, lagging, false, RECOVERS_WITHIN_MS)?;
+    finish(stage, &clients, Clients::throttle_and_fill)?;
+    stage.start_all();
+    stage.expect("the follower returns", RECOVERS_WITHIN_MS, |stage| {
+        stage.is_healthy()
+    })?;
+    finish(stage, &clients, Clients::check_rates)?;
+    await_isr(stage, lagging, true, 3_000)?;
+    finish(stage, &clients, Clients::check_follower_reads)?;
+    finish(stage, &clients, held_fetches::check_completed_together)?;
+    let cut = [clients.leader, lagging].map(|broker| Host(broker as u16));
+    stage.set_links(|from, to| !(cut.contains(&from) && cut.contains(&to)));
+    finish(stage, &clients, held_fetches::check_stalled_partition)
+}
+
+fn form_cluster(stage: &mut Stage) -> Option<Clients> {
     let first = stage.first_broker as i32;
     let clients = Clients {
         clock: stage.world.clock(stage.client_host),
@@ -82,37 +102,22 @@ fn play(stage: &mut Stage) -> Option<()> {
         lagging: first + 2,
         topic_id: Rc::default(),
     };
-    let lagging = clients.lagging;
-    let await_isr = |stage: &mut Stage, has_lagging, within_ms| {
-        stage.expect("the ISR changes", within_ms, |stage| {
-            stage.views().all(|view| {
-                let partitions = view.image.topics().flat_map(|topic| &topic.partitions);
-                partitions
-                    .into_iter()
-                    .all(|state| state.isr.contains(&NodeId(lagging)) == has_lagging)
-            })
-        })
-    };
     stage.start_all();
     stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |stage| {
         stage.is_healthy()
     })?;
     finish(stage, &clients, Clients::create_topic)?;
     stage.run_for(500)?;
-    stage.kill(lagging as usize);
-    await_isr(stage, false, RECOVERS_WITHIN_MS)?;
-    finish(stage, &clients, Clients::throttle_and_fill)?;
-    stage.start_all();
-    stage.expect("the follower returns", RECOVERS_WITHIN_MS, |stage| {
-        stage.is_healthy()
-    })?;
-    finish(stage, &clients, Clients::check_rates)?;
-    await_isr(stage, true, 3_000)?;
-    finish(stage, &clients, Clients::check_follower_reads)?;
-    finish(stage, &clients, held_fetches::check_completed_together)?;
-    let cut = [clients.leader, lagging].map(|broker| Host(broker as u16));
-    stage.set_links(|from, to| !(cut.contains(&from) && cut.contains(&to)));
-    finish(stage, &clients, held_fetches::check_stalled_partition)
+    Some(clients)
+}
+
+fn await_isr(stage: &mut Stage, follower: i32, is_in_sync: bool, within_ms: u64) -> Option<()> {
+    stage.expect("the ISR changes", within_ms, |stage| {
+        stage.views().all(|view| {
+            let mut partitions = view.image.topics().flat_map(|topic| &topic.partitions);
+            partitions.all(|state| state.isr.contains(&NodeId(follower)) == is_in_sync)
+        })
+    })
 }
 
 fn finish<F: Future<Output = ()> + 'static>(

@@ -332,6 +332,7 @@ fn check_replication_timing(seeds: Range<u64>) -> bool {
     for_all(&Vec::from_iter(seeds), |seed| {
         let failure = replication_timing::run(seed).failure;
         let failure = failure.or_else(|| replication_packets::run(seed).failure);
+        let failure = failure.or_else(|| replication_timing::distance::run(seed).failure);
         let verdict = failure.as_deref().unwrap_or("passed");
         println!("replication timing, seed {seed}: {verdict}");
         failure.is_none()

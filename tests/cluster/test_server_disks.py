@@ -4,6 +4,7 @@ import json
 import subprocess
 
 import pytest
+from harness.many_cpus import cpu_count_for
 from harness.suite import CHECKOUT
 from scenarios.disks import AS_ROOT
 
@@ -61,3 +62,20 @@ def test_no_shard_waits_for_the_queue_or_the_file_systems_journal_of_a_busy_disk
 @pytest.mark.parametrize("batch_bytes", [16 << 10, 128 << 10])
 def test_a_consumer_that_catches_up_with_small_fetches_reads_each_byte_about_once(measure, batch_bytes):
     assert measure("catch-up", "ext4", f"--shards 2 --batch-bytes {batch_bytes}")["disk bytes per delivered byte"] <= 1.5
+
+
+@pytest.mark.parametrize(
+    ("file_system", "shards", "partitions", "mb_per_s"), [("ext4", 2, 2000, 2), ("xfs", 15, 2000, 2), ("xfs", 2, 500, 8)]
+)
+def test_size_predicts_the_disk_operations_of_the_main_load_within_a_quarter(
+    measure, optimized_binary, file_system, shards, partitions, mb_per_s
+):
+    counted = measure("main", file_system, f"--shards {shards} --partitions {partitions} --mb-per-s {mb_per_s}")["disk operations/s"]
+    quiet_count, mean_gap_s = partitions - 8, 15
+    ingest = round(mb_per_s * 1e6 + quiet_count * 1024 / mean_gap_s)
+    size = f"size --brokers 3 --cores {cpu_count_for(shards)} --disk-iops 3000 --disk-space 10TB --retention 1h --json"
+    size += f" --ingest {ingest}B/s --message-size 1KiB --batch-bytes 2KiB"
+    size += f" --partitions {partitions} --quiet-partitions {quiet_count} --quiet-gap {mean_gap_s}s"
+    plan = json.loads(subprocess.run([f"{optimized_binary}-perf", *size.split()], check=True, stdout=subprocess.PIPE).stdout)
+    [needs] = [constraint["cluster_needs"] for constraint in plan["constraints"] if constraint["resource"] == "disk_iops"]
+    assert needs / 3 == pytest.approx(counted, rel=0.25)

@@ -45,3 +45,6 @@ pub const SECONDS_PER_MONTH: f64 = HOURS_PER_MONTH * 3600.0;
 
 /// A longer retention counts as unlimited.
 pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;
+
+/// The mean time between two messages of a quiet partition.
+pub const QUIET_GAP_MS: u64 = 10_000;

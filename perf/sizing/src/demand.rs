@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::defaults::SEGMENT_S_MAX;
 pub use crate::defaults::TIME_S_MAX;
 use crate::groups::Groups;
+use crate::quiet::QuietPartitions;
 use crate::record_batch::{self, BatchSize, HEADER_BYTES};
 use crate::source::{Source, Sourced};
 use crate::tiering::Tiering;
@@ -91,6 +92,9 @@ pub struct Demand {
     pub consumer_bytes_per_s: Sourced<u64>,
     /// The partitions of all topics, not counting replicas.
     pub partitions: Sourced<u64>,
+    /// None if all partitions carry the same load, or a capture gives their loads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quiet: Option<QuietPartitions>,
     pub segment_bytes: Sourced<u64>,
     /// How many seconds of the newest data must stay in memory, for consumers and followers that keep up.
     pub cached_s: Sourced<u64>,
@@ -208,8 +212,13 @@ impl Demand {
 
     /// The total size of the active segments just before they roll, for one replica of every partition.
     pub fn unsealed_bytes(&self) -> u128 {
-        let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
-        segments.min(u128::from(self.average_log_bytes_per_s()) * u128::from(SEGMENT_S_MAX))
+        let of = |partitions: u64, bytes_per_s: u64| {
+            let segments = u128::from(partitions) * u128::from(self.segment_bytes.value);
+            segments.min(u128::from(bytes_per_s) * u128::from(SEGMENT_S_MAX))
+        };
+        let all = self.average_log_bytes_per_s();
+        let quiet = ((all as f64 * self.quiet_share()) as u64).min(all);
+        of(self.busy_partitions(), all - quiet) + of(self.quiet_partitions(), quiet)
     }
 
     /// How long records stay on the brokers' disks.
@@ -261,10 +270,12 @@ impl Demand {
             + Groups::whole(u64::from(reads_uploads))
     }
 
-    /// What one replica of an average partition retains on disk.
+    /// What one replica of an average busy partition retains on disk.
     pub fn partition_bytes(&self) -> f64 {
-        self.average_log_bytes_per_s() as f64 * self.local_retention_s() as f64
-            / self.partitions.value as f64
+        self.average_log_bytes_per_s() as f64
+            * (1.0 - self.quiet_share())
+            * self.local_retention_s() as f64
+            / self.busy_partitions() as f64
     }
 
     /// Size of a batch after compression. Without `--batch-bytes`, a request is one batch.
@@ -294,10 +305,13 @@ impl Demand {
         self.ingest_bytes_per_s.value as f64 / self.message_bytes.value as f64
     }
 
-    /// Produce requests per second at the peak.
+    /// Produce requests per second at the peak. Each message of a quiet partition is a request.
     pub fn peak_requests_per_s(&self) -> u64 {
         let peak = self.ingest_bytes_per_s.value as f64 * self.peak_factor.value;
-        (peak / self.sized_request_bytes() as f64).ceil() as u64
+        let quiet = peak * self.quiet_share();
+        ((peak - quiet) / self.sized_request_bytes() as f64
+            + quiet / self.message_bytes.value as f64)
+            .ceil() as u64
     }
 
     /// The payload of a request, which holds at least one whole message.
@@ -314,7 +328,7 @@ impl Demand {
         {
             return mix.highest(|topic| topic.payload_bytes_per_s).partitions;
         }
-        let all = self.partitions.value;
+        let all = self.busy_partitions();
         let share = u128::from(all) * u128::from(self.topic_ingest_bytes_per_s.value);
         let share = share.div_ceil(u128::from(self.ingest_bytes_per_s.value)) as u64;
         share.max(self.consumer_group_partitions()).min(all)
@@ -346,6 +360,13 @@ impl Demand {
         let mut demand = self.clone();
         if self.topics.is_none() {
             demand.partitions.value = scaled(self.partitions.value);
+        }
+        if let Some(quiet) = &mut demand.quiet {
+            quiet.count.value = scaled(quiet.count.value);
+            demand.partitions.value = quiet
+                .count
+                .value
+                .saturating_add(scaled(self.busy_partitions()));
         }
         demand.topic_ingest_bytes_per_s.value = scaled(self.topic_ingest_bytes_per_s.value);
         demand.ingest_bytes_per_s.value = ingest_bytes_per_s;

@@ -1,9 +1,12 @@
 //! What a load writes to a broker's disk, in bytes and in operations. `src/writer/README.md` describes the writes that are counted here.
 //!
-//! The operation counts are overestimates, because a busy broker merges the journal (write-ahead log) writes of several requests.
+//! Operations are counted as the kernel does: a sync is one. Under a high load they are
+//! overestimates, because a busy broker merges the journal writes of several requests.
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::demand::{Demand, WritePath};
+use crate::fan_out::shard_count;
+use crate::periodic_writes::{GATHER_S_MAX, PeriodicWrites};
 use crate::source::{Source, Sourced};
 
 /// The largest read or write that cloud volumes count as one I/O operation.
@@ -28,9 +31,6 @@ const PAGE_BYTES: f64 = 4096.0;
 /// The write amplification from partial pages, indexes and checkpoints. Long runs with 1 KB messages write 1.02 to 1.05 bytes per payload
 /// byte, of which 0.01 is record framing.
 pub const PADDING_FACTOR: f64 = 1.025;
-
-/// How long a partition's bytes may wait in the ack buffer (a page-cache file of unwritten log bytes): the default `flush.ms` minus 200 ms.
-const GATHER_S_MAX: f64 = 0.8;
 
 /// The write amplification measured in a benchmark is used for a load whose disk writes are at least this fraction of the benchmark's in size.
 const SIMILAR_GATHER_SHARE: f64 = 0.8;
@@ -94,7 +94,7 @@ impl Stream {
             .as_ref()
             .filter(|mix| mix.log_bytes_per_s > 0.0)
         else {
-            return vec![whole];
+            return whole.split_off_quiet(demand);
         };
         let has_own_batches = demand
             .batch_bytes
@@ -127,12 +127,31 @@ impl Stream {
         }
         streams
     }
+
+    fn split_off_quiet(self, demand: &Demand) -> Vec<Self> {
+        let message_bytes = demand.message_bytes.value as f64 / demand.compression_ratio.value;
+        let quiet = Self {
+            bytes_per_s: self.bytes_per_s * demand.quiet_share(),
+            partitions: demand.quiet_partitions() as f64,
+            batch_bytes: message_bytes * demand.framing_factor.value,
+            commit_interval_s: None,
+            ..self
+        };
+        let busy = Self {
+            bytes_per_s: self.bytes_per_s - quiet.bytes_per_s,
+            partitions: demand.busy_partitions() as f64,
+            ..self
+        };
+        let streams = [busy, quiet].into_iter();
+        streams.filter(|stream| stream.bytes_per_s > 0.0).collect()
+    }
 }
 
 impl DiskWrites {
     /// The writes of a broker that holds the fraction `held` of all partitions.
     pub fn of(demand: &Demand, broker: &BrokerCapacity, held: f64) -> Self {
         let (mut all, mut spilled_share) = (Self::new(0.0, 0.0, None), 0.0);
+        let mut periodic = PeriodicWrites::default();
         for stream in Stream::all(demand) {
             let shards = broker.cores.value;
             let writes = match stream.path {
@@ -149,6 +168,12 @@ impl DiskWrites {
                     }
                 }
             };
+            periodic.add(
+                stream.partitions * held,
+                stream.bytes_per_s * held,
+                stream.batch_bytes,
+                writes.spill.is_some(),
+            );
             let share = stream.bytes_per_s / demand.peak_log_bytes_per_s() as f64;
             all.factor += share * writes.factor;
             all.operations_per_s += writes.operations_per_s;
@@ -158,6 +183,9 @@ impl DiskWrites {
                 .spill
                 .filter(|_| spilled_share >= NOTABLE_SPILL_SHARE));
         }
+        let of_broker =
+            periodic.operations_per_s(shard_count(broker.cores.value), broker.disk_count.value);
+        all.operations_per_s += (of_broker / held).ceil() as u128;
         all
     }
 
@@ -194,8 +222,10 @@ impl DiskWrites {
         };
         let mut writes = if gathered >= JOURNAL_BYPASS_BYTES && in_time.max(batch) >= bypass_bytes {
             let writes = bytes / gathered * (gathered / OPERATION_BYTES_MAX).ceil();
-            // One fdatasync per partition and second (`flush.ms`) or commit, but at most one per write.
-            let syncs = partitions.max(commits).min(bytes / gathered);
+            // One fdatasync per partition and `flush.ms` or commit, but at most one per write.
+            let syncs = (partitions / GATHER_S_MAX)
+                .max(commits)
+                .min(bytes / gathered);
             // Each write costs about one page more than its bytes. `PADDING_FACTOR` has that for 256 KiB.
             let pages = (PAGE_BYTES / gathered - PAGE_BYTES / OPERATION_BYTES_MAX).max(0.0);
             // Just above the rate at which partitions bypass the journal, many writes are still below

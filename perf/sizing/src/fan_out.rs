@@ -127,7 +127,7 @@ impl Traffic {
     /// The peak of `demand` on brokers that each hold the fraction `held` of the partitions.
     pub fn planned(demand: &Demand, broker: &BrokerCapacity, held: f64) -> Self {
         let request_bytes = demand.sized_request_bytes() as f64 / demand.compression_ratio.value;
-        let partitions = demand.partitions.value as f64;
+        let partitions = demand.busy_partitions() as f64;
         let consumers = demand.consumers_per_group.as_ref();
         let shards_per_broker = shard_count(broker.cores.value);
         let first_hops = if has_default_costs(broker) {

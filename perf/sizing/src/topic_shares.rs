@@ -39,9 +39,13 @@ fn send_count(demand: &Demand, topic: &TopicLoad) -> f64 {
     readers + demand.upload_count().count() + (demand.replication_of(topic) - 1) as f64
 }
 
-/// None without a capture. A plan with its own partition count has equal partitions.
+/// None if all partitions are alike. A capture with another partition count has equal partitions.
 pub(crate) fn skew(demand: &Demand, resource: Resource) -> Option<Skew> {
-    let mix = demand.topics.as_ref()?;
+    let Some(mix) = &demand.topics else {
+        return demand
+            .busy_skew()
+            .filter(|_| resource != Resource::Partitions);
+    };
     let total = match resource {
         Resource::DiskSpace => demand.disk_bytes() as f64,
         Resource::Partitions => mix.partitions as f64,

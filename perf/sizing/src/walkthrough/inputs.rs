@@ -43,6 +43,7 @@ pub fn demand(day_s: u64) -> Demand {
         topic_ingest_bytes_per_s: Sourced::text(TOPIC_BYTES_PER_S),
         consumer_bytes_per_s: Sourced::text(CONSUMER_BYTES_PER_S),
         partitions: Sourced::text(TOPIC_BYTES_PER_S.div_ceil(CONSUMER_BYTES_PER_S)),
+        quiet: None,
         segment_bytes: Sourced::text(SEGMENT_BYTES),
         cached_s: Sourced::text(1),
         tiering: None,

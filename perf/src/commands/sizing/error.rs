@@ -38,6 +38,14 @@ pub enum SizeError {
     #[error("--topic-ingest must not exceed --ingest, which is the total of all topics")]
     TopicAboveIngest,
     #[error(
+        "--quiet-partitions must be below --partitions, which includes them; leave it out if all partitions are alike"
+    )]
+    NoBusyPartition,
+    #[error(
+        "the messages of the --quiet-partitions must be less than --ingest, which includes them; raise --ingest or --quiet-gap"
+    )]
+    QuietAboveIngest,
+    #[error(
         "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
     )]
     ColdAboveReaders { cold: Groups, readers: Groups },

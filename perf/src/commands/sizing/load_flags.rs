@@ -6,14 +6,15 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum, value_parser};
 use corelog_sizing::defaults::{
-    BATCH_BYTES, CACHED_S, CONSUMER_BYTES_PER_S, MESSAGE_BYTES, RACKS, REPLICATION_FACTOR,
-    RETENTION_S, SEGMENT_BYTES,
+    BATCH_BYTES, CACHED_S, CONSUMER_BYTES_PER_S, MESSAGE_BYTES, QUIET_GAP_MS, RACKS,
+    REPLICATION_FACTOR, RETENTION_S, SEGMENT_BYTES,
 };
 use corelog_sizing::demand::{
     Demand, INGEST_BYTES_PER_S_MAX, LostBroker, WritePath, partitions_for,
 };
 use corelog_sizing::fan_out::keyed_batches;
 use corelog_sizing::groups::Groups;
+use corelog_sizing::quiet::QuietPartitions;
 use corelog_sizing::record_batch::HEADER_BYTES;
 use corelog_sizing::source::{Source, Sourced};
 
@@ -102,6 +103,12 @@ pub struct DemandArgs {
     /// Total partitions of all topics, not counting replicas [default: enough for --consumer-rate and for an even spread]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
     pub partitions: Option<u64>,
+    /// How many of the --partitions get only single messages, seconds or minutes apart; the others share the rest of --ingest [default: 0]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(0..=100_000_000), requires = "partitions", conflicts_with = "load", allow_hyphen_values = true)]
+    pub quiet_partitions: Option<u64>,
+    /// Mean time between two messages of a quiet partition [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = quantity::duration, requires = "quiet_partitions", allow_hyphen_values = true)]
+    pub quiet_gap: Option<Duration>,
     /// Size of a segment file [default: 1GB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub segment_bytes: Option<Bytes>,
@@ -159,7 +166,7 @@ fn ingest(text: &str) -> Result<Ingest, String> {
 /// Without `brokers`, assumes the smallest cluster, whose batches are the smallest.
 fn keyed_batch_bytes(demand: &Demand, brokers: Option<u64>) -> Sourced<u64> {
     let request_bytes = demand.sized_request_bytes() as f64;
-    let led = demand.partitions.value as f64 / brokers.unwrap_or(demand.brokers_min()) as f64;
+    let led = demand.busy_partitions() as f64 / brokers.unwrap_or(demand.brokers_min()) as f64;
     let batches = keyed_batches(request_bytes / demand.message_bytes.value as f64, led);
     let payload_bytes = request_bytes / demand.compression_ratio.value / batches;
     Sourced::new(payload_bytes as u64 + HEADER_BYTES, Source::Derived)
@@ -196,6 +203,8 @@ impl DemandArgs {
         };
         let consumer = Sourced::flag_or(self.consumer_rate, CONSUMER_BYTES_PER_S);
         let needed = partitions_for(topic_ingest.value, peak_factor.value, consumer.value);
+        let needed = needed.saturating_add(self.quiet_partitions.unwrap_or(0));
+        let quiet = self.quiet()?;
         let partitions = match self.partitions {
             Some(got) if got < needed && readers.value > Groups::NONE => {
                 return Err(SizeError::TooFewPartitions { got, needed });
@@ -258,6 +267,7 @@ impl DemandArgs {
             topic_ingest_bytes_per_s: topic_ingest,
             consumer_bytes_per_s: consumer,
             partitions,
+            quiet,
             segment_bytes,
             cached_s: Sourced::flag_or(seconds("cached", self.cached)?, CACHED_S),
             tiering: None,
@@ -265,6 +275,9 @@ impl DemandArgs {
             topics: measured.topics.clone(),
         };
         self.check_surviving_replica(demand.replication_factor.value)?;
+        if demand.has_ingest() && demand.quiet_share() >= 1.0 {
+            return Err(SizeError::QuietAboveIngest);
+        }
         if self.keys == Some(Keys::Uniform) {
             demand.batch_bytes = Some(keyed_batch_bytes(&demand, brokers));
         }
@@ -280,6 +293,21 @@ impl DemandArgs {
         demand.framing_factor = known(self.framing_factor, &measured_framing)
             .unwrap_or_else(|| Sourced::new(demand.derived_framing_factor(), Source::Derived));
         Ok(demand)
+    }
+
+    fn quiet(&self) -> Result<Option<QuietPartitions>, SizeError> {
+        let Some(count) = self.quiet_partitions.filter(|count| *count > 0) else {
+            return Ok(None);
+        };
+        if Some(count) >= self.partitions {
+            return Err(SizeError::NoBusyPartition);
+        }
+        seconds("quiet-gap", self.quiet_gap)?;
+        let gap_ms = self.quiet_gap.map(|gap| gap.as_millis() as u64);
+        Ok(Some(QuietPartitions {
+            count: Sourced::new(count, Source::Flag),
+            gap_ms: Sourced::flag_or(gap_ms, QUIET_GAP_MS),
+        }))
     }
 
     /// A partition must keep a replica, to lead it and to rebuild the others from.

@@ -150,12 +150,27 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             &ms.source,
         )
     });
+    let quiet = demand.quiet.iter().flat_map(|quiet| {
+        let gap = seconds(quiet.gap_ms.value as f64 / 1e3);
+        [
+            row(
+                "quiet partitions",
+                count(quiet.count.value),
+                &quiet.count.source,
+            ),
+            row("time between their messages", gap, &quiet.gap_ms.source),
+        ]
+    });
     let lost = &demand.lost_broker_count;
     let lost = row("brokers lost at once", count(lost.value), &lost.source);
     let deadline = demand.rebuild_s_max.iter();
     let deadline =
         deadline.map(|time| row("rebuild deadline", seconds(time.value as f64), &time.source));
-    let others = commits.chain(tiering).chain([lost]).chain(deadline);
+    let others = quiet
+        .chain(commits)
+        .chain(tiering)
+        .chain([lost])
+        .chain(deadline);
     rows.into_iter().chain(others).collect()
 }
 

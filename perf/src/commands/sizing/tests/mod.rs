@@ -19,6 +19,7 @@ mod ordinary_clients;
 mod pages;
 mod placement;
 mod properties;
+mod quiet;
 mod rebuild;
 mod record_batches;
 mod reports;

@@ -198,7 +198,7 @@ impl Activity {
     }
 
     /// The partition becomes active, so that a later check releases it or queues it again.
-    fn dequeue(&self, partition: &Rc<OpenPartition>) {
+    pub fn dequeue(&self, partition: &Rc<OpenPartition>) {
         self.queued.remove(partition);
         self.mark_active(partition);
     }

@@ -63,15 +63,16 @@ impl BufferFlush {
         arrived_at + self.context.disk().shared_wait(wait, arrived_at)
     }
 
-    /// Flushes the partitions whose `flush.ms` timer is due. Also flushes those whose timer is half expired, so that all share one round of syncs.
+    /// Flushes the partitions whose `flush.ms` timer is due. Also flushes those that would otherwise be due before the first one's next flush,
+    /// and those whose timer is half expired. So partitions with the same `flush.ms` share one journal write and one round of syncs.
     pub fn flush_due_partitions(&self) {
         let now = self.context.clock().monotonic();
-        if self.due.first().is_none_or(|(due, _)| due > now) {
+        let Some((_, first)) = self.due.first().filter(|(due, _)| *due <= now) else {
             return;
-        }
-        let joins = |due, partition: &OpenPartition| {
-            due <= now + flush_wait(partition).unwrap_or_default() / 2
         };
+        let wait = |partition: &OpenPartition| flush_wait(partition).unwrap_or_default();
+        let joins =
+            |due, partition: &OpenPartition| due <= now + wait(&first).max(wait(partition) / 2);
         for partition in self.due.earliest(joins) {
             if let Some((start_bytes, next_due)) = self.deferrable_bytes(&partition, now) {
                 self.flush_below(&partition, start_bytes);

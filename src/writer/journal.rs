@@ -11,6 +11,7 @@ use crate::error::WriteError;
 use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
 use crate::queue::WriteQueue;
+use crate::zero_fill::ZeroFill;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_base::model::{FilePosition, TopicPartition};
@@ -49,6 +50,8 @@ struct InFlight {
     ranges: BlockRanges,
     /// The block was submitted before it was full, because no more bytes were waiting.
     is_partial: bool,
+    /// The write also has zeros where the next blocks go, so those must wait.
+    has_zeros: bool,
     is_done: bool,
 }
 
@@ -58,6 +61,7 @@ pub struct Journal {
     file: LogFile,
     ring: RefCell<Ring>,
     summaries: RefCell<RecentSummaries>,
+    zero_fill: RefCell<ZeroFill>,
     in_use: Cell<Option<JournalInUse>>,
     /// The submitted blocks in order, starting with the oldest one that is not written yet.
     in_flight: RefCell<VecDeque<InFlight>>,
@@ -76,6 +80,7 @@ impl Journal {
             file: open.file,
             ring: RefCell::new(open.prepared.ring),
             summaries: RefCell::default(),
+            zero_fill: RefCell::default(),
             in_use: Cell::new(Some(open.prepared.in_use)),
             in_flight: RefCell::default(),
             written: RefCell::default(),
@@ -97,7 +102,12 @@ impl Journal {
         let in_flight = self.in_flight.borrow();
         in_flight.len() < BLOCKS_IN_FLIGHT_MAX
             && in_flight.iter().all(|block| !block.is_partial)
-            && self.ring.borrow().has_room()
+            && self.has_room()
+    }
+
+    fn has_room(&self) -> bool {
+        let in_flight = self.in_flight.borrow();
+        self.ring.borrow().has_room() && in_flight.iter().all(|block| !block.has_zeros)
     }
 
     /// The maximum size of the next journal block. It leaves space for what `submit` adds: a summary that lists the previous block's batches.
@@ -130,12 +140,26 @@ impl Journal {
         for (partition, range) in &ranges {
             partition.on_journaled(head.sequence, range.end.mark.offset);
         }
-        self.in_flight.borrow_mut().push_back(InFlight {
+        let chunk = block.encode(head, self.context.pool());
+        let positions = position.0..position.0 + chunk.padded_len() as u64;
+        let file_bytes = self.ring.borrow().size_bytes();
+        let zero_bytes = self
+            .zero_fill
+            .borrow_mut()
+            .after_block(positions, file_bytes);
+        let mut in_flight = self.in_flight.borrow_mut();
+        assert!(
+            in_flight.iter().all(|block| !block.has_zeros),
+            "zeros must not overwrite a block"
+        );
+        in_flight.push_back(InFlight {
             ranges,
             is_partial,
+            has_zeros: zero_bytes > 0,
             is_done: false,
         });
-        let (journal, chunk) = (self.clone(), block.encode(head, self.context.pool()));
+        drop(in_flight);
+        let (journal, chunk) = (self.clone(), self.with_zeros(chunk, zero_bytes));
         if Planted::AckBeforeWrite.is_here() {
             self.on_written(head.sequence);
         }
@@ -146,6 +170,17 @@ impl Journal {
             }
         })
         .detach();
+    }
+
+    fn with_zeros(&self, block: Chunk, zero_bytes: usize) -> Chunk {
+        if zero_bytes == 0 {
+            return block;
+        }
+        let size_bytes = block.padded_len() + zero_bytes;
+        let mut chunk = self.context.pool().take(size_bytes);
+        chunk.append(block.bytes());
+        chunk.append(&vec![0; size_bytes - block.len()]);
+        chunk.freeze()
     }
 
     fn on_written(&self, sequence: BlockSequence) {
@@ -196,6 +231,7 @@ impl Journal {
             return Ok(());
         }
         let end = self.ring.borrow().progress().written_below;
+        self.zero_fill.borrow_mut().on_sync();
         let started = self.context.clock().monotonic();
         let sync = self.context.disk_activity().sync(self.file.fdatasync());
         sync.await.map_err(|error| self.fail(&error))?;
@@ -215,7 +251,7 @@ impl Journal {
         last_block: Option<BlockSequence>,
     ) -> Result<(), WriteError> {
         let is_live = |ring: &Ring| last_block >= Some(ring.tail().sequence);
-        self.until(|ring| ring.has_room() || !is_live(ring)).await?;
+        self.until(|ring| self.has_room() || !is_live(ring)).await?;
         if !is_live(&self.ring()) || Planted::RevokeSkipped.is_here() {
             return Ok(());
         }

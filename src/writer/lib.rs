@@ -70,6 +70,7 @@ mod syncer;
 mod tests;
 mod write_back;
 mod writer;
+mod zero_fill;
 
 pub use append_memory::AppendPriority;
 pub use closed_partition::ClosedPartition;

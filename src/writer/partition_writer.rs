@@ -119,7 +119,11 @@ impl PartitionWriter {
 
     /// Completes when a checkpoint of everything appended so far is on disk.
     pub async fn checkpoint(&self) -> Result<(), WriteError> {
-        self.writer.checkpointer.checkpoint(&self.partition).await
+        self.writer.checkpointer.checkpoint(&self.partition).await?;
+        if self.partition.places().awaits_checkpoint() {
+            self.writer.activity.dequeue(&self.partition);
+        }
+        Ok(())
     }
 
     /// Completes when everything appended so far is synced in its segments.

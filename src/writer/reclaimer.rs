@@ -33,6 +33,10 @@ use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 /// treats them as an interrupted write, and reports no loss.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Blocks that are synced already need one header, and others a second one after their sync. So the former can wait this much longer, and
+/// recovery still knows of each block within two seconds.
+const SYNCED_HEADER_DELAY: Duration = Duration::from_millis(500);
+
 /// A reclaim round starts when the journal holds the shard's share of this, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries,
 /// or is half full.
 /// A round costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
@@ -108,6 +112,13 @@ impl Reclaimer {
             match self.header_wait() {
                 HEADER_INTERVAL => executor::sleep_at_most(HEADER_INTERVAL).await,
                 shared => executor::sleep(shared).await,
+            }
+            let (progress, buffered_below) = to_report(&self.journal.ring());
+            if progress.synced_below == progress.written_below
+                && buffered_below == reported.1
+                && !self.context.disk().is_limited()
+            {
+                executor::sleep_at_most(SYNCED_HEADER_DELAY).await;
             }
             false
         };

@@ -13,6 +13,7 @@
 //!   ack_laps        keeps that buffer to a small part of its file while the load is low
 //!   buffer_flush    has the ack buffer's bytes written and synced within flush.ms
 //!   journal         writes, syncs and frees the blocks of the shard's write-ahead log
+//!   zero_fill       writes zeros ahead of small blocks in that log's first lap
 //!   segment_writer  writes a chunk to its segment
 //!   write_back      limits the memory of bytes that are acknowledged but not in their segments
 //!   caching         acknowledges bytes from memory

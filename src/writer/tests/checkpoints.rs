@@ -147,3 +147,16 @@ fn an_idle_partition_loses_its_caching_mark_without_a_checkpoint() {
         );
     });
 }
+
+#[test]
+fn a_waiting_partition_is_released_once_its_owner_has_checkpointed_it() {
+    TestWriter::run_buffered(async |test| {
+        let partitions = open_quiet(&test, &[]).await;
+        maintain_for(&test, 15).await;
+        let last = &partitions[QUIET_COUNT - 1];
+        assert!(last.preallocated_bytes() > 0);
+        last.writer.checkpoint().await.unwrap();
+        maintain_for(&test, 1).await;
+        assert_eq!(last.preallocated_bytes(), 0);
+    });
+}

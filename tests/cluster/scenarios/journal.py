@@ -21,7 +21,7 @@ def ring(cluster: LocalCluster, node: int, name: str = "0.ring") -> pathlib.Path
 
 
 def kill(cluster: LocalCluster, *nodes: int) -> None:
-    """All signals go out at once, well before the 10 s after which an idle partition is written to its segment."""
+    """All signals go out at once, well before the 10 s after which an idle partition may be written to its segment."""
     for node in nodes:
         os.kill(cluster.pids[node], signal.SIGKILL)
     for node in nodes:

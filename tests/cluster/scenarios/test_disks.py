@@ -92,7 +92,7 @@ def test_a_lone_replica_serves_records_but_no_latest_state_after_all_were_killed
         until("42 is committed", lambda: ask_coordinator([1, 2, 3], lambda wire: commit(wire, "g", offsets)) == {place: 0})
         for p0 in topics:
             p0.confirm(1, "abc")
-        # Less than the 10 s after which an idle partition is checkpointed.
+        # Less than the 10 s after which an idle partition may be checkpointed.
         time.sleep(5)
         # The controller goes first, so that every replica stays eligible.
         for node in (4, 1, 2, 3):

@@ -58,3 +58,34 @@ fn a_bus_error_fails_the_store_and_all_later_ones() {
         assert!(stored.sync(0..4096).await.is_err());
     });
 }
+
+#[test]
+fn evicted_pages_are_read_together_and_not_one_for_each_fault() {
+    let directory = test_directory();
+    let path = directory.path().join("mapped");
+    std::fs::write(&path, vec![1; SIZE_BYTES as usize]).unwrap();
+    let file = std::fs::File::open(&path).unwrap();
+    file.sync_all().unwrap();
+    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    let mapping = super::Mapping::open(&path, SIZE_BYTES as usize).unwrap();
+    let reading_fault_count = || {
+        let process = procfs::process::Process::myself().unwrap();
+        let thread_id = std::fs::read_link("/proc/thread-self").unwrap();
+        let thread_id = thread_id
+            .file_name()
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .parse()
+            .unwrap();
+        process
+            .task_from_tid(thread_id)
+            .unwrap()
+            .stat()
+            .unwrap()
+            .majflt
+    };
+    let count_before = reading_fault_count();
+    mapping.touch(0..SIZE_BYTES / 2).unwrap();
+    assert!(reading_fault_count() - count_before < 32, "of 128 pages");
+}

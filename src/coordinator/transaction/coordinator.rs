@@ -327,7 +327,10 @@ impl<T> Coordinator<T> {
         let transaction = &mut entry.transaction;
         let was_ongoing = transaction.state == TransactionState::Ongoing;
         let step = match *request {
-            TransactionRequest::Init(ref init) => transaction.init(init, wall),
+            TransactionRequest::Init(ref init) => {
+                self.expected.remove(id);
+                transaction.init(init, wall)
+            }
             TransactionRequest::Add {
                 producer,
                 ref partitions,

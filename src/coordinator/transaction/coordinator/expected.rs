@@ -2,7 +2,8 @@
 //!
 //! The records of an ongoing transaction also list these expected partitions, so adding one of them needs no further write. The state in
 //! memory has only the partitions that were added, and so have the outcome's record and the markers. A coordinator that loads an ongoing
-//! transaction cannot tell the two kinds apart, and writes markers to both.
+//! transaction cannot tell the two kinds apart, so an unused partition can then delay or fail the commit. A two-phase committer
+//! must not risk that. It starts each transaction with InitProducerId, after which no partition is expected.
 
 use std::collections::{BTreeMap, BTreeSet};
 

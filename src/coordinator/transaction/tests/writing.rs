@@ -91,3 +91,15 @@ fn the_next_coordinator_knows_a_partition_that_was_added_without_a_write() {
     stage.ask(end(producer, Commit, Classic)).unwrap();
     assert_eq!(stage.complete().partitions, [0, 1, 2, 3, 7].map(partition));
 }
+
+#[test]
+fn no_partition_is_expected_after_init_producer_id() {
+    let (mut stage, first) = Stage::ongoing(Classic);
+    stage.ask(end(first, Commit, Classic)).unwrap();
+    stage.complete();
+    assert_eq!(stage.ask(init(None)), granted(0, 1));
+    stage.ask(add(producer(0, 1), 5, Classic)).unwrap();
+    stage.reload();
+    stage.ask(end(producer(0, 1), Commit, Classic)).unwrap();
+    assert_eq!(stage.complete().partitions, [partition(5)]);
+}

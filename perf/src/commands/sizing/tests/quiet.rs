@@ -26,6 +26,28 @@ fn quiet_partitions_cost_operations_for_each_shard_and_not_for_each_partition() 
     assert!((3.5..=4.5).contains(&per_shard), "{per_shard}");
 }
 
+/// The counts are from `scripts/benchmark server` on ext4 and XFS. `test_server_disks.py` repeats
+/// that comparison with real brokers.
+#[test]
+fn the_operations_of_a_mostly_quiet_load_are_within_a_quarter_of_the_counted_ones() {
+    for (cores, partitions, hot_kb_per_s, counted) in [
+        (2, 2_000, 2_000, 53.8),
+        (2, 200, 500, 44.5),
+        (2, 100, 400, 41.8),
+        (16, 300, 500, 85.9),
+    ] {
+        let quiet_count = partitions - 8;
+        let ingest = 1_000 * hot_kb_per_s + quiet_count * 1_024 / 15;
+        let estimate = estimate_of(&format!(
+            "{BROKER} --brokers 3 --cores {cores} --ingest {ingest}B/s --message-size 1KiB --batch-bytes 2KiB \
+             --partitions {partitions} --quiet-partitions {quiet_count} --quiet-gap 15s"
+        ));
+        let predicted = constraint(&estimate, Resource::DiskIops).cluster_needs / 3.0;
+        println!("{partitions} partitions: {predicted} predicted, {counted} counted");
+        assert!((0.75..=1.25).contains(&(predicted / counted)));
+    }
+}
+
 #[test]
 fn the_busy_partitions_write_their_bytes_once_beside_any_number_of_quiet_ones() {
     let written = |flags: &str| {

@@ -18,6 +18,10 @@ use corelog_io::recv::{RecvBuf, RecvPool};
 /// Frames up to this size share a receive buffer. A larger frame is read into its own buffer.
 const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;
 
+/// A buffer grows at once to the size of the connection's earlier frames, up to this size. Beyond it, the buffer doubles as bytes arrive, so
+/// a paused upload holds little more than it has sent.
+const EXPECTED_FRAME_BYTES_MAX: usize = 4 * 1024 * 1024;
+
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {
     #[error(transparent)]
@@ -149,7 +153,7 @@ impl FrameReceiver {
             return None;
         }
         let allowed_bytes = (self.buffer.len() * 2)
-            .max(self.largest_frame_bytes)
+            .max(self.largest_frame_bytes.min(EXPECTED_FRAME_BYTES_MAX))
             .max(RECV_BUF_BYTES_MIN);
         let capacity = needed_bytes.min(allowed_bytes);
         (capacity > self.buffer.capacity()).then_some(capacity)
@@ -211,6 +215,14 @@ mod tests {
             receiver.buffer.append(&length.to_be_bytes());
             assert_eq!(receiver.wanted_bytes(), wanted_bytes, "{buffer_bytes}");
         }
+    }
+
+    #[test]
+    fn the_start_of_a_second_huge_frame_reserves_only_a_part_of_it() {
+        let mut receiver = receiver(RECV_BUF_BYTES_MIN);
+        receiver.largest_frame_bytes = 60 << 20;
+        receiver.buffer.append(&(60_i32 << 20).to_be_bytes());
+        assert_eq!(receiver.wanted_bytes(), EXPECTED_FRAME_BYTES_MAX);
     }
 
     #[test]

@@ -170,6 +170,10 @@ impl ConnectionQuota {
             });
             let before_bytes = loan.bytes();
             loan.grow_to(wanted_bytes).await;
+            // The loan may end the shard's shortage, and then no later release would wake its waiters.
+            if self.shard.has_no_bytes_left() {
+                shard.released.notify();
+            }
             shard
                 .borrowed_bytes
                 .update(|bytes| bytes + loan.bytes() - before_bytes);
@@ -380,6 +384,18 @@ mod tests {
         drop(frame);
         let _full = shard.connection().take_bytes(100);
         assert!(!is_received(&other, &mut Unfinished::default(), 50));
+    }
+
+    #[test]
+    fn a_loan_that_ends_a_shard_s_shortage_wakes_its_waiting_connections() {
+        let shard = ShardQuota::new(100).borrowing_from(LargeRequests::default(), 1_000);
+        let _full = shard.connection().take_bytes(100);
+        let (waiter, mut small) = (shard.connection(), Unfinished::default());
+        let mut waiting = Box::pin(waiter.ready_to_receive(&mut small, 50));
+        assert_eq!(block_on(poll_once(&mut waiting)), None);
+        let (borrower, mut large) = (shard.connection(), Unfinished::default());
+        block_on(borrower.borrow_if_large(&mut large, 400, 600));
+        assert_eq!(block_on(poll_once(&mut waiting)), Some(()));
     }
 
     #[test]

@@ -25,13 +25,7 @@ pub(super) fn read(environment: &Environment, name: &str) -> Result<Option<Profi
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Err(error) => return Err(format!("cannot read {path}: {error}")),
         };
-        let lines = text.trim_start_matches('\u{feff}').lines();
-        let mut sections = lines.filter_map(|line| line.trim().strip_prefix('[')?.split_once(']'));
-        exists |= sections.any(|(section, _)| {
-            let section = section.trim();
-            section.strip_prefix(prefix).map(str::trim) == Some(name)
-                || (section == "default" && name == section)
-        });
+        exists |= has_section(&text, prefix, name).map_err(|cause| format!("{path}: {cause}"))?;
     }
     let profile = block_on(
         SharedConfig::new()
@@ -39,4 +33,38 @@ pub(super) fn read(environment: &Environment, name: &str) -> Result<Option<Profi
             .load(&environment.context),
     );
     exists.then_some(profile).transpose().map_err(describe)
+}
+
+/// Whether a file has the profile's section, which is `[PREFIX NAME]`.
+fn has_section(text: &str, prefix: &str, name: &str) -> Result<bool, String> {
+    let mut is_found = false;
+    for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
+        let header = line.trim_start().strip_prefix('[');
+        let Some((section, _)) = header.and_then(|rest| rest.split_once(']')) else {
+            continue;
+        };
+        if !line.starts_with('[') {
+            // The library would add this section's keys to the previous profile.
+            return Err(format!(
+                "remove the indentation of line {number}, which starts a profile"
+            ));
+        }
+        let wanted = prefix.split_whitespace().chain(name.split_whitespace());
+        is_found |=
+            section.split_whitespace().eq(wanted) || (name == "default" && section.trim() == name);
+    }
+    Ok(is_found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_that_the_library_would_not_read_as_a_profile_never_counts_as_one() {
+        assert_eq!(has_section("[ profile  b ]", "profile", "b"), Ok(true));
+        assert_eq!(has_section("[profileb]", "profile", "b"), Ok(false));
+        let cause = has_section("[default]\nkey = a\n [b]\nkey = b", "", "default").unwrap_err();
+        assert!(cause.contains("line 3"), "{cause}");
+    }
 }

@@ -74,6 +74,6 @@ mod tests {
             zeros_in_two_laps(4096),
             [256 << 10, 256 << 10, 256 << 10, 236 << 10]
         );
-        assert_eq!(zeros_in_two_laps(32 << 10), []);
+        assert_eq!(zeros_in_two_laps(32 << 10).len(), 0);
     }
 }

@@ -475,11 +475,11 @@ mod tests {
             let (context, round_trip) = (&shard.parts.context, Duration::from_secs(2));
             for (name, successor) in [("far-successor", 3), ("near-successor", 2)] {
                 let partition = led(&shard, name, 2).await;
-                let mut leader = partition.leader_mut().unwrap();
-                leader
+                partition
+                    .leader_mut()
+                    .unwrap()
                     .followers_mut()
                     .set_round_trip(NodeId(3), SUBSCRIPTION, round_trip);
-                drop(leader);
                 let transfers = shard.parts.review.transfers();
                 transfers.begin(&partition, Some(NodeId(successor)));
                 let image = context.newest_image();

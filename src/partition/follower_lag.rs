@@ -29,6 +29,10 @@ const COMPARED_ROUND_COUNT: usize = 4;
 /// when the wait begins, and needs another to reach the high watermark.
 const STEADY_LAG_ROUND_COUNT: u32 = 3;
 
+/// A longer round than this time plus this many round trips comes from a slow follower, and not from distance.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(2);
+const ROUND_TRIPS_PER_ROUND_MAX: u32 = 4;
+
 #[derive(Debug)]
 pub(crate) struct FollowerLag {
     /// The follower has every record that the leader had at this time.
@@ -67,19 +71,20 @@ impl FollowerLag {
     }
 
     /// Compares the follower's durable end with the leader's, which is `own`.
-    pub fn compare(&mut self, durable: Offset, own: Offset, now: Monotonic) {
+    pub fn compare(&mut self, durable: Offset, own: Offset, round_trip: Duration, now: Monotonic) {
         if durable >= own {
             (self.caught_up_at, self.goal) = (now, (own, now));
         } else if durable >= self.goal.0 {
-            self.end_round(now.since(self.goal.1));
+            self.end_round(now.since(self.goal.1), round_trip);
             (self.caught_up_at, self.goal) = (self.goal.1, (own, now));
         }
     }
 
-    fn end_round(&mut self, round: Duration) {
+    fn end_round(&mut self, round: Duration, round_trip: Duration) {
+        let is_short = round <= ROUND_TIME_MAX + ROUND_TRIPS_PER_ROUND_MAX * round_trip;
         let is_alike = |earlier: &Duration| earlier.abs_diff(round) <= NEAR + round / ALIKE_PART;
         self.near_lag_max = NEAR;
-        if self.is_sent_all && self.rounds.iter().any(is_alike) {
+        if self.is_sent_all && is_short && self.rounds.iter().any(is_alike) {
             self.near_lag_max += STEADY_LAG_ROUND_COUNT * round;
         }
         self.rounds.rotate_right(1);
@@ -99,7 +104,7 @@ mod tests {
         lag.set_sent_all(is_sent_all);
         rounds_ms.map(|round_ms| {
             (own, now) = (own.plus(1), now + Duration::from_millis(round_ms));
-            lag.compare(own.plus(-1), own, now);
+            lag.compare(own.plus(-1), own, Duration::from_millis(250), now);
             let is_gone = |ms: &u64| !lag.is_near(now + Duration::from_millis(*ms + 1));
             (0..).step_by(10).find(is_gone).unwrap()
         })
@@ -115,6 +120,11 @@ mod tests {
     fn a_follower_that_still_gains_or_falls_behind_is_not_awaited() {
         assert_eq!(near_ms([8_000, 4_000, 2_000, 1_000], true), [0; 4]);
         assert_eq!(near_ms([1_000, 1_500, 2_250, 3_375], true), [0; 4]);
+    }
+
+    #[test]
+    fn steady_rounds_that_distance_does_not_explain_stall_no_producer() {
+        assert_eq!(near_ms([20_000, 18_000, 8_000, 8_000], true), [0; 4]);
     }
 
     #[test]

@@ -442,7 +442,7 @@ impl Followers {
 impl FollowerProgress {
     fn compare(&mut self, own: Offset, now: Monotonic) {
         if let Some(durable) = self.durable.filter(|_| self.is_subscribed) {
-            self.lag.compare(durable, own, now);
+            self.lag.compare(durable, own, self.round_trip, now);
         }
     }
 }

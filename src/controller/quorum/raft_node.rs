@@ -305,6 +305,8 @@ impl Quorum {
             if self.tick_count < self.awaits_followers_until_tick {
                 raft.election_elapsed = 0;
             }
+        } else if raft.leader_id != INVALID_ID {
+            self.asked_for_votes_at_tick = None;
         }
         raft.tick();
     }

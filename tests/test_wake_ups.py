@@ -7,7 +7,8 @@ from harness.cluster_work import Meter
 TOPIC = "keyed"
 SHARD_COUNT = 32
 WAKE_UPS_MAX = 50
-WINDOW_COUNT, STEPS_PER_WINDOW = 5, 40
+# A window lasts about as long as flush.ms, so its share of the flushes varies. The median needs many windows.
+WINDOW_COUNT, STEPS_PER_WINDOW = 15, 40
 
 
 # On a busy machine the steps are slower, so each has a larger part of the broker's background work.

@@ -7,7 +7,6 @@ use serde::Serialize;
 use crate::defaults::SEGMENT_S_MAX;
 pub use crate::defaults::TIME_S_MAX;
 use crate::groups::Groups;
-use crate::quiet::QuietPartitions;
 use crate::record_batch::{self, BatchSize, HEADER_BYTES};
 use crate::source::{Source, Sourced};
 use crate::tiering::Tiering;
@@ -108,6 +107,21 @@ pub struct Demand {
     /// the replication factor is the one with the most bytes.
     #[serde(skip)]
     pub topics: Option<Rc<TopicMix>>,
+}
+
+/// Partitions that get single messages, seconds or minutes apart.
+#[derive(Clone, Debug, Serialize)]
+pub struct QuietPartitions {
+    /// Included in the partitions of the demand, as their messages are in its ingest.
+    pub count: Sourced<u64>,
+    /// The mean time between two messages of one partition.
+    pub gap_ms: Sourced<u64>,
+}
+
+impl QuietPartitions {
+    pub fn messages_per_s(&self) -> f64 {
+        self.count.value as f64 * 1e3 / self.gap_ms.value as f64
+    }
 }
 
 impl Demand {

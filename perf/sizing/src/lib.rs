@@ -32,7 +32,7 @@ pub mod notation;
 pub mod offer;
 mod periodic_writes;
 mod plan;
-pub mod quiet;
+mod quiet;
 mod rebuild;
 pub mod record_batch;
 mod remedy;

@@ -1,25 +1,8 @@
 //! Partitions that get single messages, seconds or minutes apart. Most partitions of a real cluster
 //! are such. They count as replicas like any other, but the other partitions carry the traffic.
 
-use serde::Serialize;
-
-use crate::demand::Demand;
+use crate::demand::{Demand, QuietPartitions};
 use crate::skew::{Part, Skew};
-use crate::source::Sourced;
-
-#[derive(Clone, Debug, Serialize)]
-pub struct QuietPartitions {
-    /// Included in the partitions of the demand, as their messages are in its ingest.
-    pub count: Sourced<u64>,
-    /// The mean time between two messages of one partition.
-    pub gap_ms: Sourced<u64>,
-}
-
-impl QuietPartitions {
-    pub fn messages_per_s(&self) -> f64 {
-        self.count.value as f64 * 1e3 / self.gap_ms.value as f64
-    }
-}
 
 impl Demand {
     pub fn quiet_partitions(&self) -> u64 {

@@ -9,6 +9,7 @@ mod eviction;
 mod expected;
 mod invariants;
 mod restarts;
+mod room;
 
 pub use restarts::OngoingTransaction;
 
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use self::deadlines::Deadlines;
 use self::expected::Expected;
+use self::room::Room;
 use super::answer::{Limit, ListedTransaction, TransactionAnswer, TransactionError};
 use super::effects::{Effects, PreparedTransaction, TransactionWrite, TransactionWriteId};
 use super::pending_writes::PendingWrites;
@@ -28,16 +30,13 @@ use crate::WriteOutcome;
 use crate::bad_record::BadRecord;
 use corelog_base::config::TransactionConfig;
 use corelog_base::model::{
-    ImageVersion, TimestampMs, TopicId, TopicName, TopicPartition, TransactionFlow, TransactionalId,
+    ImageVersion, TimestampMs, TopicId, TopicName, TransactionFlow, TransactionalId,
 };
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 
 /// The length limit of a transactional id, because the record key stores the length in 16 bits. A longer id gets `InvalidId`.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
-
-/// Keeps a transaction's record below 1 MiB, the smallest allowed segment size. Adding more topics fails with `Limit::Partitions`.
-const TOPICS_PER_TRANSACTION_MAX: usize = 2_000;
 
 /// The maximum number of requests that wait for prepared transactions to complete. Further requests get `Concurrent` immediately.
 const BLOCKED_REQUESTS_MAX: usize = 10_000;
@@ -564,38 +563,4 @@ impl<T> Coordinator<T> {
 
 fn bytes_of(id: &TransactionalId) -> usize {
     ENTRY_BYTES + id.as_str().len()
-}
-
-/// The limits that apply when a request opens a transaction or adds partitions to it.
-struct Room {
-    partitions_max: usize,
-    may_open: bool,
-    free_partition_count: usize,
-}
-
-impl Room {
-    fn admit(
-        &self,
-        transaction: &ProducerTransaction,
-        added: &BTreeSet<TopicPartition>,
-    ) -> Result<(), Limit> {
-        let partition_count = transaction.partitions.len() + added.len();
-        let topic_count = || {
-            let partitions = transaction.partitions.union(added);
-            let topics: BTreeSet<_> = partitions.map(|partition| partition.topic).collect();
-            topics.len()
-        };
-        if partition_count > self.partitions_max
-            || partition_count > TOPICS_PER_TRANSACTION_MAX
-                && topic_count() > TOPICS_PER_TRANSACTION_MAX
-        {
-            return Err(Limit::Partitions);
-        }
-        if !(self.may_open || transaction.state.is_open())
-            || added.len() > self.free_partition_count
-        {
-            return Err(Limit::Open);
-        }
-        Ok(())
-    }
 }

@@ -185,6 +185,8 @@ fn join_beside_a_steady_producer(latency_ms: i64, hangs_at_ms: i64) -> (bool, i6
     let (mut followers, nodes) = (followers(&[1, 2], [10, 0]), Nodes::example());
     let (mut high_watermark, mut waited_ms) = (OWN, 0);
     followers.set_sent_all(NodeId(3), subscription(1), true);
+    let round_trip = Duration::from_millis(latency_ms as u64);
+    followers.set_round_trip(NodeId(3), subscription(1), round_trip);
     for ms in 1..60_000 {
         let (own, now) = (OWN.plus(ms), at(0) + Duration::from_millis(ms as u64));
         let durable = OWN.plus(ms.min(hangs_at_ms) - latency_ms).max(Offset::ZERO);

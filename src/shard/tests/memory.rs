@@ -150,8 +150,13 @@ fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served(
                 .await
                 .unwrap();
         }
-        // After a restart, the batches are read from disk into a 1 MiB cache block.
+        // After a restart, a read of all batches loads them from disk into a 1 MiB cache block.
         let fixture = fixture.restart().await;
+        let all = ReadItem {
+            max_bytes: 1 << 20,
+            ..fixture.item(0, ReadUncommitted)
+        };
+        drop(fixture.fetch(all).await);
         let context = &fixture.shard.parts.context;
         let item = ReadItem {
             max_bytes: 1,

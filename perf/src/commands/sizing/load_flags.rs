@@ -9,12 +9,12 @@ use corelog_sizing::defaults::{
     BATCH_BYTES, CACHED_S, CONSUMER_BYTES_PER_S, MESSAGE_BYTES, QUIET_GAP_MS, RACKS,
     REPLICATION_FACTOR, RETENTION_S, SEGMENT_BYTES,
 };
+use corelog_sizing::demand::QuietPartitions;
 use corelog_sizing::demand::{
     Demand, INGEST_BYTES_PER_S_MAX, LostBroker, WritePath, partitions_for,
 };
 use corelog_sizing::fan_out::keyed_batches;
 use corelog_sizing::groups::Groups;
-use corelog_sizing::quiet::QuietPartitions;
 use corelog_sizing::record_batch::HEADER_BYTES;
 use corelog_sizing::source::{Source, Sourced};
 

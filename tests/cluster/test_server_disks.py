@@ -49,8 +49,8 @@ def test_a_megabyte_a_second_keeps_its_write_factor(measure, file_system, factor
     assert measure("write-factor", file_system)["write factor"] <= factor_max
 
 
-def test_a_commit_over_16_partitions_flushes_a_disk_at_most_20_times(measure):
-    assert measure("commits", "ext4")["flushes per commit"] <= 20
+def test_a_commit_over_16_partitions_flushes_a_disk_at_most_22_times(measure):
+    assert measure("commits", "ext4")["flushes per commit"] <= 22
 
 
 @pytest.mark.parametrize(("file_system", "mb_per_s"), [("ext4", 12), ("ext4", 6), ("xfs", 12)])

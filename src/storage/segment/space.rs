@@ -2,7 +2,7 @@
 //!
 //! A segment grows by `fallocate`. The step size doubles while the segment is busy, up to a limit that the shard sets. A batch is admitted
 //! only if it fits in the preallocated space. Otherwise the batch waits for the next step. If the disk is full, the producer therefore gets
-//! the error before any part of the batch is in the log. An idle segment releases its unused space.
+//! the error before any part of the batch is in the log. An idle segment releases its unused space after its checkpoint.
 
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};

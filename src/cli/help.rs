@@ -136,9 +136,10 @@ Compaction removes the records of hot keys first, which makes their shares too l
 can be too low without a warning. Choose a period that has not been compacted yet.";
 
 pub(super) const GROUP_LIST: &str = "\
-LAG (lag in JSON) counts the offsets after the group's committed offsets. It is - (null) if the group has none, or if a partition is offline. A \
-transaction marker takes an offset, so a group that has read all of a transactional topic can show a lag of 1 for each partition. The lag of a \
-share group counts the offsets from its start offsets on that are not yet accepted or given up.";
+LAG (lag in JSON) counts the offsets after the committed offsets, in all partitions of the group's topics. A partition without a committed offset \
+counts from the start of its log. TIME-LAG (lag_seconds) is the age of the oldest unread batch. Both are - (null) if they are unknown in one \
+partition, as when it is offline. A transaction marker takes an offset, so a group that has read all of a transactional topic can show a lag of 1 \
+for each partition. The lag of a share group counts the offsets from its start offsets on that are not yet accepted or given up.";
 
 pub(super) const TRANSACTION: &str = "\
 `abort --topic` refuses a transaction that its coordinator still tracks.

@@ -160,6 +160,9 @@ impl Cluster {
     }
 }
 
+/// Marks a fetch as a tool's, so that it does not count as the topic's traffic.
+const DEBUGGING_REPLICA_ID: i32 = -2;
+
 impl Cluster {
     /// Fetches only the batch that holds `offset`, and returns its header. `None` if there is no batch at or after `offset`.
     pub fn batch_header(
@@ -170,7 +173,9 @@ impl Cluster {
     ) -> Result<Option<RecordBatchHeader>, ClientError> {
         let positions = BTreeMap::from([(at.clone(), offset)]);
         // Limit the fetch to 1 byte. A broker always sends the first batch, so this returns exactly one.
-        let request = request(&positions, &[at], Duration::ZERO, 1).with_max_bytes(1);
+        let request = request(&positions, &[at], Duration::ZERO, 1)
+            .with_max_bytes(1)
+            .with_replica_id(DEBUGGING_REPLICA_ID.into());
         self.ask(&leader.address, |broker| {
             let response = broker.call(&request)?;
             broker.refuse_error(ApiKey::Fetch, "records", response.error_code, None)?;

@@ -59,6 +59,7 @@ fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<
         .map_or(0, Partition::replication_factor);
     let is_replicated = partition.replication().is_replicated();
     Some(LeaderSample {
+        log_start: replica.log().start(),
         high_watermark: replica
             .settled_high_watermark()
             .filter(|_| !partition.may_be_replaced(context)),

@@ -55,13 +55,14 @@ class TestShareGroupTools:
             assert pick(partition, "start_offset", "committed", "end_offset", "lag", "member_ids") == (2, 2, 10, 6, ["ann", "bob"])
             lines = cli.lines("group describe shown")
             assert lines[0] == "shown: Stable, share, 2 members, lag 6, redeliveries 3, given up 1"
-            assert lines[-1].split() == ["shown", "0", "2", "10", "6", "3", "1", "2"]
+            assert lines[-1].split()[:-1] == ["shown", "0", "2", "10", "6", "3", "1", "2"]
             assert [pick(row, *names) for row in cli.json("group list") if row["group"] == "shown"] == [expected]
-            assert ["shown", "Stable", "share", "share", "6"] in [line.split() for line in cli.lines("group list")]
+            assert ["shown", "Stable", "share", "share", "6"] in [line.split()[:-1] for line in cli.lines("group list")]
 
             until("the console has the group", lambda: "type" in json.loads(cluster.page(1, "/api/group?id=shown")))
             page = json.loads(cluster.page(1, "/api/group?id=shown"))
             assert pick(page, *names) == expected and page["lag_seconds"] is not None
+            assert partition.pop("lag_seconds") is not None
             assert partition.items() <= page["partitions"]["rows"][0].items()
             rows = until("the console lists the group", lambda: json.loads(cluster.page(1, "/api/groups?q=shown"))["groups"]["rows"])
             assert [pick(row, *names, "member_count") for row in rows if row["group"] == "shown"] == [(*expected, 2)]

@@ -189,7 +189,7 @@ fn the_metric_reference_matches_the_metrics_page() {
             // These have no series until there are topics and groups.
             "corelog_consumer_group_members" => "`group`".to_owned(),
             "corelog_consumer_group_rebalance_blocker" => "`group`, `member`".to_owned(),
-            "corelog_consumer_group_lag_records" => "`group`, `topic`".to_owned(),
+            _ if name.starts_with("corelog_consumer_group_lag_") => "`group`, `topic`".to_owned(),
             _ if name.starts_with("corelog_topic_") => "`topic`".to_owned(),
             _ => label_names(next_line()).join(", "),
         };

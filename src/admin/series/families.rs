@@ -12,6 +12,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::groups::GroupSeries;
 use super::topics::{HOSTED_SERIES, TIERED_SERIES, TopicSeries, TopicTotals};
 use crate::viewer::Viewer;
+use corelog_client::lag::Lag;
 
 /// A per-topic metric: its name, its help text, and the function that reads its value.
 type TopicFamily = (&'static str, &'static str, fn(&TopicTotals) -> u64);
@@ -208,24 +209,33 @@ fn encode_groups(encoder: &mut DescriptorEncoder<'_>, series: &GroupSeries) -> f
          members",
         blockers,
     )?;
-    let known_lags = groups().flat_map(|group| {
-        group.lags.iter().filter_map(|(topic, lag)| {
-            let labels = [("group", group.label.as_str()), ("topic", topic.as_str())];
-            Some((labels, (*lag)?))
+    let lags = || {
+        groups().flat_map(|group| {
+            group.lags.iter().map(|(topic, lag)| {
+                let labels = [("group", group.label.as_str()), ("topic", topic.as_str())];
+                let seconds = lag.seconds.filter(|_| group.has_time_lag);
+                (labels, Lag { seconds, ..*lag })
+            })
         })
-    });
+    };
     encode_gauges(
         encoder,
         "corelog_consumer_group_lag_records",
-        "High watermark minus committed offset, summed over the topic's partitions for which the group has committed; only on \
-         the group's coordinator, and absent if a high watermark is unknown",
-        known_lags,
+        "High watermark minus committed offset, or minus log start offset without one, summed over all partitions of the topic; only on \
+         the group's coordinator, and absent if unknown",
+        lags().filter_map(|(labels, lag)| Some((labels, lag.records? as u64))),
     )?;
-    let lags = groups().flat_map(|group| &group.lags);
-    let unknown_count = lags.filter(|(_, lag)| lag.is_none()).count();
+    encode_gauges(
+        encoder,
+        "corelog_consumer_group_lag_seconds",
+        "Age of the oldest batch of the topic that the group has not finished; only on the group's coordinator, and absent if unknown",
+        lags().filter_map(|(labels, lag)| Some((labels, lag.seconds? as u64))),
+    )?;
+    let unknown_count = lags().filter(|(_, lag)| lag.records.is_none()).count();
     ConstGauge::new(unknown_count as u64).encode(encoder.encode_descriptor(
         "corelog_consumer_group_lags_unknown",
-        "Series of corelog_consumer_group_lag_records that are absent because a partition has no leader or its leader did not respond",
+        "Series of corelog_consumer_group_lag_records that are absent because a partition has no leader, its leader did not respond, or a \
+         share group has never fetched from it",
         None,
         MetricType::Gauge,
     )?)

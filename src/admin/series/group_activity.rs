@@ -24,7 +24,10 @@ impl GroupActivity {
         self.collection_count += 1;
         let mut groups = HashMap::with_capacity(self.groups.len());
         for group in samples.iter().flat_map(|sample| &sample.groups) {
-            let offsets = group.offsets.iter().map(|(_, offset)| offset.0);
+            let offsets = group
+                .offsets
+                .iter()
+                .map(|(_, at)| at.offset.0 ^ at.finished_count);
             let offset_sum = offsets.fold(0, i64::wrapping_add);
             let before = self.groups.get(&group.id);
             let has_moved = before.is_some_and(|before| before.offset_sum != offset_sum);

@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::end_offsets::EndOffsets;
 use super::group_activity::GroupActivity;
-use corelog_base::metrics::{GroupSample, ShardSample};
-use corelog_base::model::{Offset, TopicName, TopicPartition};
+use super::log_bounds::LogBounds;
+use super::timestamps::{Position, Timestamps};
+use corelog_base::metrics::{GroupOffset, GroupSample, ShardSample};
+use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_base::record::crc::crc32c;
+use corelog_client::lag::{self, Backlog, Lag};
 use corelog_metadata::MetadataImage;
 
 /// A longer group id or member id is shortened in labels.
@@ -28,8 +30,9 @@ pub(super) struct Group {
     pub(super) member_count: usize,
     /// Labels of the members that hold up a rebalance.
     pub(super) blockers: BTreeSet<String>,
-    /// The group's lag in each topic. A lag is `None` if the end offset of at least one partition is unknown.
-    pub(super) lags: Vec<(TopicName, Option<u64>)>,
+    /// The group's lag in each topic.
+    pub(super) lags: Vec<(TopicName, Lag)>,
+    pub(super) has_time_lag: bool,
 }
 
 /// The groups that fit within the limit on the number of Prometheus series, before their lag is known.
@@ -43,10 +46,17 @@ struct Selected {
     label: String,
     member_count: usize,
     blockers: BTreeSet<String>,
-    commits: Commits,
+    topics: BTreeMap<TopicName, TopicProgress>,
+    has_time_lag: bool,
 }
 
-type Commits = BTreeMap<TopicName, Vec<(TopicPartition, Offset)>>;
+/// How far a group has got in one topic.
+struct TopicProgress {
+    id: TopicId,
+    partition_count: i32,
+    is_shared: bool,
+    offsets: BTreeMap<PartitionIndex, GroupOffset>,
+}
 
 impl GroupSelection {
     /// Takes the groups with members first, then the most recently active ones, and otherwise goes
@@ -70,15 +80,15 @@ impl GroupSelection {
         let mut labels = BTreeSet::new();
         let (mut groups, mut left_count, mut omitted_count) = (Vec::new(), series_max, 0);
         for group in sampled {
-            let commits = commits_by_topic(image, group);
+            let topics = topics_of(image, group);
             let blockers = group.blocking_members.iter().map(|id| group_label(id));
-            let series_count = 1 + commits.len();
+            let series_count = 1 + topics.len();
             // Also skip a group whose label is already used: two shortened ids can collide, and Prometheus rejects duplicate series.
             let label = (series_count <= left_count)
                 .then(|| group_label(&group.id))
                 .filter(|label| labels.insert(label.clone()));
             let Some(label) = label else {
-                omitted_count += series_count;
+                omitted_count += series_count + topics.len();
                 continue;
             };
             left_count -= series_count;
@@ -87,7 +97,8 @@ impl GroupSelection {
                 label,
                 member_count: group.member_count,
                 blockers: blockers.collect(),
-                commits,
+                topics,
+                has_time_lag: false,
             });
         }
         // The series of members that block a rebalance get only what is left of `series_max`, so that they cannot displace another group's lag.
@@ -100,26 +111,55 @@ impl GroupSelection {
                 .take(kept_count)
                 .collect();
         }
+        // So do the lags in time.
+        for group in &mut groups {
+            group.has_time_lag = group.topics.len() <= left_count;
+            if group.has_time_lag {
+                left_count -= group.topics.len();
+            } else {
+                omitted_count += group.topics.len();
+            }
+        }
         Self {
             groups,
             omitted_count,
         }
     }
 
-    /// The partitions whose end offsets are needed to compute the lag. A partition may appear more than once.
-    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
-        let commits = self.groups.iter().flat_map(|group| group.commits.values());
-        commits.flatten().map(|(partition, _)| *partition)
+    fn topics(&self) -> impl Iterator<Item = &TopicProgress> {
+        self.groups.iter().flat_map(|group| group.topics.values())
     }
 
-    pub(super) fn into_series(self, ends: &EndOffsets) -> GroupSeries {
+    /// The partitions whose bounds the lag needs.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        let distinct: BTreeMap<_, _> = self.topics().map(|topic| (topic.id, topic)).collect();
+        distinct.into_values().flat_map(TopicProgress::partitions)
+    }
+
+    /// The positions whose timestamps the lag needs, those of live groups first.
+    pub(super) fn positions(&self, logs: &LogBounds) -> impl Iterator<Item = Position> {
+        let timed = self.groups.iter().filter(|group| group.has_time_lag);
+        let topics = timed.flat_map(|group| group.topics.values());
+        let backlogs = topics.flat_map(move |topic| topic.backlogs(logs));
+        backlogs.filter_map(|(id, backlog)| Some((id, backlog?.first?)))
+    }
+
+    pub(super) fn into_series(self, logs: &LogBounds, timestamps: &Timestamps) -> GroupSeries {
+        let (oldest, now) = (timestamps.known(), lag::now());
+        let lag_in = |topic: TopicProgress| {
+            Lag::total(topic.backlogs(logs).map(|(id, backlog)| {
+                let oldest_at = |first| oldest.get(&(id, first)).copied().flatten();
+                backlog.map_or_else(Lag::default, |backlog| backlog.lag(now, oldest_at))
+            }))
+        };
         let with_lags = |group: Selected| Group {
             id: group.id,
             label: group.label,
             member_count: group.member_count,
             blockers: group.blockers,
-            lags: (group.commits.into_iter())
-                .map(|(topic, commits)| (topic, lag(&commits, ends)))
+            has_time_lag: group.has_time_lag,
+            lags: (group.topics.into_iter())
+                .map(|(name, topic)| (name, lag_in(topic)))
                 .collect(),
         };
         GroupSeries {
@@ -129,28 +169,55 @@ impl GroupSelection {
     }
 }
 
-/// Sorts a group's committed offsets by topic name. Leaves out deleted topics, and negative offsets, which mean "no offset" to a consumer.
-fn commits_by_topic(image: &MetadataImage, group: &GroupSample) -> Commits {
-    let mut commits = Commits::new();
-    for run in group.offsets.chunk_by(|a, b| a.0.topic == b.0.topic) {
-        let mut valid = run.iter().filter(|(_, offset)| offset.0 >= 0).peekable();
-        if let Some(topic) = image.topic_by_id(run[0].0.topic)
-            && valid.peek().is_some()
-        {
-            commits.entry(topic.name.clone()).or_default().extend(valid);
-        }
+impl TopicProgress {
+    fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        (0..self.partition_count).map(|index| TopicPartition {
+            topic: self.id,
+            partition: PartitionIndex(index),
+        })
     }
-    commits
+
+    fn backlogs(
+        &self,
+        logs: &LogBounds,
+    ) -> impl Iterator<Item = (TopicPartition, Option<Backlog>)> {
+        self.partitions().map(|id| (id, self.backlog(id, logs)))
+    }
+
+    fn backlog(&self, id: TopicPartition, logs: &LogBounds) -> Option<Backlog> {
+        let (log, stored) = (*logs.get(&id)?, self.offsets.get(&id.partition));
+        if !self.is_shared {
+            return Some(Backlog::of_consumers(stored.map(|at| at.offset), log));
+        }
+        let start = stored?;
+        let record_count = log.end.since(start.offset) - start.finished_count;
+        Some(Backlog::starting_at(start.offset, record_count, log))
+    }
 }
 
-/// The total lag of `commits`, or `None` if an end offset is unknown. A committed offset beyond the end of its partition counts as no lag.
-fn lag(commits: &[(TopicPartition, Offset)], ends: &EndOffsets) -> Option<u64> {
-    commits
-        .iter()
-        .try_fold(0u64, |sum, (partition, committed)| {
-            let behind = ends.get(partition)?.0.saturating_sub(committed.0);
-            Some(sum.saturating_add(behind.max(0) as u64))
-        })
+/// The existing topics that a group subscribes to or has an offset in. A negative offset means "no
+/// offset" to a consumer.
+fn topics_of(image: &MetadataImage, group: &GroupSample) -> BTreeMap<TopicName, TopicProgress> {
+    let valid = || group.offsets.iter().filter(|(_, at)| at.offset.0 >= 0);
+    let committed: BTreeSet<_> = valid().map(|(id, _)| id.topic).collect();
+    let committed = committed.into_iter().filter_map(|id| image.topic_by_id(id));
+    let subscribed = (group.subscribed.iter()).filter_map(|name| image.topic(name.as_str()));
+    let mut topics = BTreeMap::new();
+    for topic in committed.chain(subscribed) {
+        let progress = TopicProgress {
+            id: topic.id,
+            partition_count: topic.partition_count(),
+            is_shared: group.is_share_group,
+            offsets: BTreeMap::new(),
+        };
+        topics.insert(topic.id, (topic.name.clone(), progress));
+    }
+    for (id, offset) in valid() {
+        if let Some((_, topic)) = topics.get_mut(&id.topic) {
+            topic.offsets.insert(id.partition, *offset);
+        }
+    }
+    topics.into_values().collect()
 }
 
 /// The label value for a group or member id. A long id is truncated and gets a checksum suffix, which makes it longer than

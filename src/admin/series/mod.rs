@@ -5,12 +5,14 @@
 //! Runs on: the admin thread, and only during a scrape. Requests to other brokers run on short-lived threads.
 //! After a crash: nothing survives. The counters restart at 0.
 
-mod end_offsets;
 mod families;
 mod group_activity;
 mod groups;
+mod leaders;
+mod log_bounds;
 #[cfg(test)]
 mod tests;
+mod timestamps;
 mod topics;
 
 use std::sync::Arc;
@@ -23,10 +25,11 @@ use crate::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardSample};
 use corelog_controller::ClusterWatch;
-use end_offsets::Leaders;
 use families::{Families, VisibleFamilies};
 use group_activity::GroupActivity;
 use groups::GroupSelection;
+use leaders::Leaders;
+use timestamps::Timestamps;
 use topics::TopicSeries;
 
 /// Scrapes within this time share one collection, which bounds the work that scrapers can cause on shards and other brokers.
@@ -35,8 +38,12 @@ const CACHE_TIME: Duration = Duration::from_secs(2);
 /// How long a collection waits for the shards' samples. A shard that misses this contributes its previous topic values, and no groups.
 const SHARDS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The total time limit of one collection. A group's lag is omitted if a leader has not reported its end offsets by then.
-const COLLECTION_TIMEOUT: Duration = Duration::from_millis(900);
+/// A group's lag is omitted if a leader has not reported its offsets this long after a collection
+/// has started.
+const OFFSETS_TIMEOUT: Duration = Duration::from_millis(900);
+
+/// How long a collection then waits for the timestamps of unread batches. Later ones serve the next.
+const TIMESTAMPS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Series {
     collection: Arc<Mutex<Collection>>,
@@ -48,6 +55,7 @@ struct Collection {
     cluster: ClusterWatch,
     static_config: BrokerConfig,
     leaders: Leaders,
+    timestamps: Timestamps,
     activity: GroupActivity,
     /// The latest sample of each shard, so that a late shard does not make a counter go backwards.
     samples: Vec<Arc<ShardSample>>,
@@ -65,6 +73,7 @@ impl Series {
             cluster: cluster.clone(),
             static_config: static_config.clone(),
             leaders: Leaders::new(static_config),
+            timestamps: Timestamps::new(static_config),
             activity: GroupActivity::default(),
             samples: metrics.shards().iter().map(|_| Arc::default()).collect(),
             finished_at: None,
@@ -115,14 +124,15 @@ impl Collection {
         let topics = TopicSeries::new(image, &self.samples, is_controller, series_max);
         self.activity.observe(&self.samples);
         let groups = GroupSelection::new(image, &current, &self.activity, series_max);
-        let mut ends = end_offsets::local(&current);
-        let wanted = groups.partitions().filter(|id| !ends.contains_key(id));
-        let deadline = started + COLLECTION_TIMEOUT;
-        let remote = self
-            .leaders
-            .ask(image, view.node, wanted.collect(), deadline);
-        ends.extend(remote.await);
-        families.set(topics, groups.into_series(&ends));
+        let mut logs = log_bounds::local(&current);
+        let wanted = groups.partitions().filter(|id| !logs.contains_key(id));
+        let (wanted, deadline) = (wanted.collect(), started + OFFSETS_TIMEOUT);
+        let remote = log_bounds::remote(&mut self.leaders, image, view.node, wanted, deadline);
+        logs.extend(remote.await);
+        let wanted = self.timestamps.keep_only(groups.positions(&logs));
+        let deadline = Instant::now() + TIMESTAMPS_TIMEOUT;
+        self.timestamps.fetch(image, wanted, deadline).await;
+        families.set(topics, groups.into_series(&logs, &self.timestamps));
         self.finished_at = Some(Instant::now());
     }
 

@@ -9,8 +9,8 @@ use uuid::Uuid;
 
 use super::*;
 use corelog_base::config::HostPort;
-use corelog_base::metrics::{GroupSample, LeaderSample, ReplicaSample, Traffic};
-use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_base::metrics::{GroupOffset, GroupSample, LeaderSample, ReplicaSample, Traffic};
+use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_metadata::{
     ClusterId, MetadataImage, MetadataRecord, NodeRecord, Nodes, Partition, Registration,
 };
@@ -44,6 +44,7 @@ fn hosting(partition: TopicPartition, high_watermark: Option<i64>) -> ShardSampl
         bytes_out: 30,
     };
     let leader = high_watermark.map(|offset| LeaderSample {
+        log_start: Offset(2),
         high_watermark: Some(Offset(offset)),
         is_under_replicated: true,
         is_under_min_isr: false,
@@ -60,16 +61,28 @@ fn hosting(partition: TopicPartition, high_watermark: Option<i64>) -> ShardSampl
 }
 
 fn coordinating(group: &str, commits: &[(TopicPartition, i64)]) -> ShardSample {
-    let offsets = commits.iter().map(|&(id, offset)| (id, Offset(offset)));
+    let offsets = commits.iter().map(|&(id, offset)| {
+        let committed = GroupOffset {
+            offset: Offset(offset),
+            finished_count: 0,
+        };
+        (id, committed)
+    });
     ShardSample {
         groups: vec![GroupSample {
             id: group.into(),
             member_count: 2,
+            is_share_group: false,
+            subscribed: Vec::new(),
             blocking_members: Vec::new(),
             offsets: offsets.collect(),
         }],
         ..ShardSample::default()
     }
+}
+
+fn no_timestamps() -> Timestamps {
+    Timestamps::new(&BrokerConfig::default())
 }
 
 /// The lines of the page, without comments.
@@ -79,7 +92,7 @@ fn page(samples: Vec<ShardSample>, series_max: usize) -> Vec<String> {
     families.set(
         TopicSeries::new(&image, &samples, true, series_max),
         GroupSelection::new(&image, &samples, &GroupActivity::default(), series_max)
-            .into_series(&end_offsets::local(&samples)),
+            .into_series(&log_bounds::local(&samples), &no_timestamps()),
     );
     let viewer = Viewer::anonymous(BrokerConfig::default().authorizer);
     let mut registry = Registry::default();
@@ -153,6 +166,33 @@ fn a_lag_with_an_unknown_end_offset_is_absent() {
 }
 
 #[test]
+fn partitions_without_a_commit_count_and_those_that_a_share_group_never_fetched_are_unknown() {
+    let subscribing = |group: &str, is_share_group| {
+        let mut sample = coordinating(group, &[]);
+        sample.groups[0].subscribed = vec![TopicName::new("a").unwrap()];
+        sample.groups[0].is_share_group = is_share_group;
+        sample
+    };
+    let mut samples = vec![
+        coordinating("done", &[(id(1, 0), 10), (id(1, 1), 10)]),
+        coordinating("partly", &[(id(1, 0), 10)]),
+        subscribing("shared", true),
+        subscribing("stuck", false),
+    ];
+    samples.extend([id(1, 0), id(1, 1)].map(|id| hosting(id, Some(10))));
+    assert_eq!(
+        lines(&page(samples, 100), "corelog_consumer_group_lag"),
+        [
+            r#"_records{group="done",topic="a"} 0"#,
+            r#"_records{group="partly",topic="a"} 8"#,
+            r#"_records{group="stuck",topic="a"} 16"#,
+            r#"_seconds{group="done",topic="a"} 0"#,
+            "s_unknown 1",
+        ]
+    );
+}
+
+#[test]
 fn a_group_that_does_not_fit_is_omitted_whole_and_hides_no_other() {
     let samples = vec![
         coordinating("z", &[]),
@@ -167,7 +207,7 @@ fn a_group_that_does_not_fit_is_omitted_whole_and_hides_no_other() {
     );
     assert_eq!(
         lines(&page, r#"corelog_series_omitted{kind="group"} "#),
-        ["4"]
+        ["7"]
     );
 }
 
@@ -192,14 +232,14 @@ fn live_groups_come_before_stopped_ones_and_abandoned_groups_come_last() {
     let mut activity = GroupActivity::default();
     activity.observe(&before);
     activity.observe(&now);
-    let series =
-        GroupSelection::new(&image(), &now, &activity, 6).into_series(&end_offsets::local(&now));
+    let series = GroupSelection::new(&image(), &now, &activity, 6)
+        .into_series(&log_bounds::local(&now), &no_timestamps());
     let labels = series.groups.iter().map(|group| group.label.as_str());
     assert_eq!(
         Vec::from_iter(labels),
         ["with-members", "unjoined", "stopped"]
     );
-    assert_eq!(series.omitted_count, 2);
+    assert_eq!(series.omitted_count, 6);
     activity.observe(&[]);
     assert_eq!(activity.last_active("stopped"), None);
 }
@@ -255,7 +295,7 @@ fn a_silent_leader_yields_no_offsets_and_this_broker_is_never_asked() {
         let deadline = Instant::now() + Duration::from_millis(20);
         let wanted = [id(1, 0), id(1, 1)].into();
         let mut leaders = Leaders::new(&BrokerConfig::default());
-        leaders.ask(&image, NodeId(1), wanted, deadline).await
+        log_bounds::remote(&mut leaders, &image, NodeId(1), wanted, deadline).await
     });
     assert!(ends.is_empty());
     let [own, silent] = listeners;

@@ -24,7 +24,7 @@ pub use directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
 pub use registry::{BudgetPart, MetricsRegistry};
-pub use sample::TieredSample;
+pub use sample::{GroupOffset, TieredSample};
 pub use sample::{GroupSample, LeaderSample, ReplicaSample, SampleReply, ShardSample, Traffic};
 pub use shard::{ShardMetricValues, ShardMetrics};
 pub use unavailable::UnavailableCount;

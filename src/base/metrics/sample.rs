@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use crate::model::{Offset, TopicId, TopicPartition};
+use crate::model::{Offset, TopicId, TopicName, TopicPartition};
 
 /// The most sample requests that may wait for one shard. Further requests are rejected, so they cannot pile up on a stuck shard.
 const REQUESTS_MAX: usize = 8;
@@ -39,6 +39,7 @@ pub struct ReplicaSample {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderSample {
+    pub log_start: Offset,
     /// `None` while the value could appear to move backwards, because another leader may have reported a higher high watermark: the previous
     /// leader, or a newer one that this broker does not know of yet.
     pub high_watermark: Option<Offset>,
@@ -58,10 +59,20 @@ pub struct TieredSample {
 pub struct GroupSample {
     pub id: Arc<str>,
     pub member_count: usize,
-    /// The group's committed consumer offsets.
-    pub offsets: Vec<(TopicPartition, Offset)>,
+    pub is_share_group: bool,
+    /// The topics that members subscribe to, as far as they are known. A topic may repeat.
+    pub subscribed: Vec<TopicName>,
+    pub offsets: Vec<(TopicPartition, GroupOffset)>,
     /// Up to five members that a rebalance waits for, each by its instance id or else its member id.
     pub blocking_members: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupOffset {
+    /// The committed offset, or a share group's start offset.
+    pub offset: Offset,
+    /// The offsets after it that a share group has finished.
+    pub finished_count: i64,
 }
 
 /// A callback that receives a shard's sample (its topic, replica and group state). It runs on the shard's thread, so it must do no real work.

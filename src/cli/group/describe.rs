@@ -7,7 +7,7 @@ use serde::Serialize;
 use corelog_base::model::counted;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
-use corelog_client::lag::{self, GroupLag, MemberLag};
+use corelog_client::lag::{GroupLag, MemberLag, Progress};
 use corelog_client::share::{self, AnyGroup, ShareGroupLag};
 
 use super::super::escape::printable;
@@ -15,7 +15,7 @@ use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
 use super::super::table::{Align, Table};
 use super::super::watch::watch;
-use super::{DescribeArguments, describe_share, number};
+use super::{DescribeArguments, describe_share, measure, number, time_lag, total_lag};
 
 pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     let describe_all = |cluster: &mut Cluster| -> Result<Vec<_>, _> {
@@ -42,19 +42,9 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
             return describe_share::read(cluster, group).map(Described::Share);
         }
     };
-    let committed = cluster.committed(name)?;
-    let partitions = lag::partitions_of(&group, &committed);
-    let ends = lag::ends(cluster, &partitions)?
-        .into_iter()
-        .filter_map(|(name, end)| Some((name, end?)))
-        .collect();
-    Ok(Described::Consumer(GroupLag::of(
-        group,
-        &blockers,
-        &partitions,
-        &committed,
-        &ends,
-    )))
+    let progress = Progress::of_consumers(cluster.committed(name)?, &group.members);
+    let lags = &measure(cluster, &[progress])[0];
+    Ok(Described::Consumer(GroupLag::of(group, &blockers, lags)))
 }
 
 #[derive(Serialize)]
@@ -81,7 +71,7 @@ impl fmt::Display for Described {
             write!(f, ", {} assignor", printable(&group.assignor))?;
         }
         let members = counted(group.members.len(), "member");
-        write!(f, ", {members}, lag {}", group.lag)?;
+        write!(f, ", {members}, lag {}", total_lag(group.lag))?;
         for member in group
             .members
             .iter()
@@ -106,6 +96,7 @@ impl fmt::Display for Described {
                 ("END", Align::Right),
                 ("LAG", Align::Right),
                 ("MEMBER", Align::Left),
+                ("TIME-LAG", Align::Right),
             ]);
             for row in &group.partitions {
                 table.push([
@@ -113,8 +104,9 @@ impl fmt::Display for Described {
                     row.partition.to_string(),
                     number(row.committed),
                     number(row.end_offset),
-                    number(row.lag),
+                    number(row.lag.records),
                     row.member_id.clone().unwrap_or_else(|| "-".to_owned()),
+                    time_lag(row.lag),
                 ]);
             }
             write!(f, "\n{table}")?;
@@ -130,6 +122,7 @@ pub(super) fn member_table(members: &[MemberLag]) -> Table {
         ("HOST", Align::Left),
         ("PARTITIONS", Align::Right),
         ("LAG", Align::Right),
+        ("TIME-LAG", Align::Right),
     ]);
     for member in members {
         table.push([
@@ -137,7 +130,8 @@ pub(super) fn member_table(members: &[MemberLag]) -> Table {
             member.client_id.clone(),
             member.host.clone(),
             member.partitions.to_string(),
-            member.lag.to_string(),
+            number(member.lag.records),
+            time_lag(member.lag),
         ]);
     }
     table
@@ -146,57 +140,56 @@ pub(super) fn member_table(members: &[MemberLag]) -> Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::model::Offset;
-    use corelog_client::groups::{Group, GroupMember, GroupType};
-    use corelog_client::metadata::TopicPartition;
-    use std::collections::BTreeMap;
+    use corelog_client::lag::{Lag, PartitionLag};
 
     #[test]
     fn lag_is_shown_for_the_group_each_member_and_each_partition() {
-        let at = |topic: &str, partition| TopicPartition::new(topic, partition);
-        let group = Group {
+        let lag = Lag {
+            records: Some(60),
+            seconds: Some(7.2),
+        };
+        let known = PartitionLag {
+            topic: "orders".to_owned(),
+            partition: 0,
+            committed: Some(40),
+            end_offset: Some(100),
+            lag,
+            member_id: Some("c-1".to_owned()),
+            is_deleted: false,
+        };
+        let offline = PartitionLag {
+            partition: 1,
+            end_offset: None,
+            lag: Lag::default(),
+            member_id: None,
+            ..known.clone()
+        };
+        let group = GroupLag {
             group: "billing".to_owned(),
             state: "Stable".to_owned(),
-            group_type: GroupType::Classic,
+            group_type: "classic",
             protocol_type: "consumer".to_owned(),
             assignor: "range".to_owned(),
-            members: vec![GroupMember {
+            lag: Lag::default(),
+            members: vec![MemberLag {
                 member_id: "c-1".to_owned(),
                 instance_id: None,
                 client_id: "c".to_owned(),
                 host: "/10.0.0.7".to_owned(),
-                assigned: vec![at("orders", 0), at("orders", 1)],
+                partitions: 1,
+                lag,
+                holds_up_rebalance: true,
             }],
+            partitions: vec![known, offline],
         };
-        let offsets = |offsets: &[(TopicPartition, i64)]| -> BTreeMap<TopicPartition, Offset> {
-            offsets
-                .iter()
-                .map(|(at, offset)| (at.clone(), Offset(*offset)))
-                .collect()
-        };
-        let committed = offsets(&[(at("orders", 0), 40), (at("gone", 0), 7)]);
-        let ends = offsets(&[(at("orders", 0), 100), (at("orders", 1), 5)]);
-        let partitions = [at("gone", 0), at("orders", 0), at("orders", 1)].into();
-        let described = GroupLag::of(group.clone(), &[].into(), &partitions, &committed, &ends);
         let expected = "\
-billing: Stable, classic, range assignor, 1 member, lag 60
-MEMBER  CLIENT  HOST       PARTITIONS  LAG
-c-1     c       /10.0.0.7           2   60
-TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
-gone            0          7    -    -  -
-orders          0         40  100   60  c-1
-orders          1          -    5    -  c-1";
-        assert_eq!(Described::Consumer(described).to_string(), expected);
-        let blocked = GroupLag::of(
-            group,
-            &["c-1".into()].into(),
-            &partitions,
-            &committed,
-            &ends,
-        );
-        assert_eq!(
-            Described::Consumer(blocked).to_string().lines().nth(1),
-            Some("the rebalance waits for member c-1 (client c on /10.0.0.7)")
-        );
+billing: Stable, classic, range assignor, 1 member, lag unknown
+the rebalance waits for member c-1 (client c on /10.0.0.7)
+MEMBER  CLIENT  HOST       PARTITIONS  LAG  TIME-LAG
+c-1     c       /10.0.0.7           1   60        7s
+TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER  TIME-LAG
+orders          0         40  100   60  c-1           7s
+orders          1         40    -    -  -              -";
+        assert_eq!(Described::Consumer(group).to_string(), expected);
     }
 }

@@ -1,18 +1,16 @@
 //! `corelog group list`.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use corelog_client::cluster::Cluster;
 use corelog_client::groups::ListedGroup;
-use corelog_client::lag;
-use corelog_client::share::{self, Totals};
+use corelog_client::lag::{Lag, Progress};
+use corelog_client::share::{self, ShareOffsets, Totals};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
 use super::super::{print, print_notice, to_json};
-use super::{ListArguments, number};
+use super::{ListArguments, measure, number, time_lag};
 
 /// A group, as `corelog group list --json` prints it.
 #[derive(Debug, Serialize)]
@@ -24,30 +22,17 @@ struct Listed {
     #[serde(rename = "type")]
     group_type: String,
     protocol_type: String,
-    /// The group's total lag in records. `null` if the committed offsets or an end offset could not be read.
-    lag: Option<i64>,
+    #[serde(flatten)]
+    lag: Lag,
     /// The counts of redeliveries and of records that were rejected or reached the delivery limit. Only share groups have them.
     #[serde(flatten)]
     totals: Option<Totals>,
 }
 
-impl From<ListedGroup> for Listed {
-    fn from(group: ListedGroup) -> Self {
-        Self {
-            group: group.group,
-            state: group.state,
-            group_type: group.group_type,
-            protocol_type: group.protocol_type,
-            lag: None,
-            totals: None,
-        }
-    }
-}
-
 pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
-    let mut listed: Vec<Listed> = cluster.groups()?.into_iter().map(Listed::from).collect();
-    add_lag(&mut cluster, &mut listed);
+    let groups = cluster.groups()?;
+    let listed = with_lags(&mut cluster, groups);
     print(&if arguments.json {
         to_json(&listed)
     } else {
@@ -57,6 +42,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
             ("TYPE", Align::Left),
             ("PROTOCOL", Align::Left),
             ("LAG", Align::Right),
+            ("TIME-LAG", Align::Right),
         ]);
         for group in listed {
             table.push([
@@ -68,7 +54,8 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
                 Some(group.protocol_type)
                     .filter(|name| !name.is_empty())
                     .unwrap_or_else(|| "-".to_owned()),
-                number(group.lag),
+                number(group.lag.records),
+                time_lag(group.lag),
             ]);
         }
         table.to_string()
@@ -76,38 +63,30 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// Fills in each group's lag. An error is only reported on stderr and leaves the lag unknown, because the list is useful without it.
-fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
+/// An error is only reported on stderr and leaves a lag unknown, because the list is useful without it.
+fn with_lags(cluster: &mut Cluster, groups: Vec<ListedGroup>) -> Vec<Listed> {
     let mut first_error = None;
-    let mut committed = BTreeMap::new();
-    for (index, group) in listed.iter_mut().enumerate() {
-        if share::is_share_type(&group.group_type) {
-            let offsets = share::offsets(cluster, &group.group).unwrap_or_else(|error| {
-                first_error.get_or_insert(error);
-                share::ShareOffsets::default()
-            });
-            (group.lag, group.totals) = (offsets.lag(), Some(offsets.totals()));
-            continue;
+    let read = |group| match Progress::read(cluster, group) {
+        Ok((progress, _)) => progress,
+        Err(error) => {
+            first_error.get_or_insert(error);
+            Progress::default()
         }
-        match cluster.committed(&group.group) {
-            Ok(offsets) => drop(committed.insert(index, offsets)),
-            Err(error) => first_error = first_error.or(Some(error)),
-        }
-    }
-    let partitions = committed
-        .values()
-        .flat_map(BTreeMap::keys)
-        .cloned()
-        .collect();
-    match lag::ends(cluster, &partitions) {
-        Ok(ends) => {
-            for (index, offsets) in &committed {
-                listed[*index].lag = lag::total(offsets, &ends);
-            }
-        }
-        Err(error) => first_error = first_error.or(Some(error)),
-    }
+    };
+    let progress: Vec<_> = groups.iter().map(read).collect();
     if let Some(error) = first_error {
         print_notice(&format!("the lag of some groups is unknown: {error}"));
     }
+    let lags = measure(cluster, &progress);
+    let rows = groups.into_iter().zip(progress.iter().zip(lags));
+    let listed = rows.map(|(group, (progress, lags))| Listed {
+        totals: share::is_share_type(&group.group_type)
+            .then(|| (progress.share_offsets().map(ShareOffsets::totals)).unwrap_or_default()),
+        group: group.group,
+        state: group.state,
+        group_type: group.group_type,
+        protocol_type: group.protocol_type,
+        lag: lags.total(),
+    });
+    listed.collect()
 }

@@ -11,6 +11,8 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 
 use corelog_base::model::{Offset, TimestampMs};
+use corelog_client::cluster::Cluster;
+use corelog_client::lag::{self, ClusterLeaders, Lag, Lags, Progress};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
@@ -181,6 +183,26 @@ impl TargetArguments {
 /// Formats an optional number as a table cell, with "-" for `None`.
 fn number(number: Option<i64>) -> String {
     number.map_or("-".to_owned(), |number| number.to_string())
+}
+
+/// Without a space, so that a script can split a row at spaces.
+fn time_lag(lag: Lag) -> String {
+    (lag.seconds).map_or("-".to_owned(), |seconds| format!("{seconds:.0}s"))
+}
+
+/// The lag in the first line of a description.
+fn total_lag(lag: Lag) -> String {
+    (lag.records).map_or("unknown".to_owned(), |records| records.to_string())
+}
+
+/// A failure only leaves lags unknown, because the rest of the output is useful without them.
+fn measure(cluster: &mut Cluster, groups: &[Progress]) -> Vec<Lags> {
+    let mut leaders = ClusterLeaders::new(cluster);
+    let lags = lag::measure(&mut leaders, groups);
+    if let Some(error) = leaders.into_error() {
+        super::print_notice(&format!("the lag of some partitions is unknown: {error}"));
+    }
+    lags
 }
 
 pub(super) fn run(command: GroupCommand) -> Result<Outcome, CliError> {

@@ -1,13 +1,12 @@
 //! Combines the members of a share group with its start offsets, its lag, and its counts of redelivered and given-up records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 
 use super::group::{SHARE, ShareGroup};
 use super::offsets::{ShareOffsets, Totals};
-use crate::groups::GroupMember;
-use crate::lag::{Ends, GroupLag, MemberLag, PartitionLag};
+use crate::lag::{GroupLag, Lag, Lags, MemberLag, PartitionLag};
 use crate::metadata::TopicPartition;
 
 /// A share group, as `corelog group describe --json` prints it. It has all fields of a consumer group, so that one script can read both kinds.
@@ -19,8 +18,8 @@ pub struct ShareGroupLag {
     pub group_type: &'static str,
     pub protocol_type: &'static str,
     pub assignor: String,
-    /// The sum over all partitions whose lag is known.
-    pub lag: i64,
+    #[serde(flatten)]
+    pub lag: Lag,
     #[serde(flatten)]
     pub totals: Totals,
     /// If several members share a partition, its whole lag counts for each of them.
@@ -48,17 +47,8 @@ pub struct SharePartitionStats {
     pub member_ids: Vec<String>,
 }
 
-impl ShareGroup {
-    /// The partitions that are assigned to a member or have a start offset.
-    pub fn partitions(&self, offsets: &ShareOffsets) -> BTreeSet<TopicPartition> {
-        let assigned = self.members.iter().flat_map(|member| &member.assigned);
-        assigned.chain(offsets.0.keys()).cloned().collect()
-    }
-}
-
 impl ShareGroupLag {
-    pub fn of(group: ShareGroup, offsets: &ShareOffsets, ends: &Ends) -> Self {
-        let lag_of = |name: &TopicPartition| offsets.0.get(name)?.lag;
+    pub fn of(group: ShareGroup, offsets: &ShareOffsets, lags: &Lags) -> Self {
         let mut readers = BTreeMap::<_, Vec<_>>::new();
         for member in &group.members {
             for name in &member.assigned {
@@ -68,49 +58,25 @@ impl ShareGroupLag {
                     .push(member.member_id.clone());
             }
         }
-        let partition = |name: TopicPartition| {
-            let offset = offsets.0.get(&name);
-            let start_offset = offset.map(|offset| offset.start.0);
-            SharePartitionLag {
-                share: SharePartitionStats {
-                    start_offset,
-                    totals: offset.map(|offset| offset.totals).unwrap_or_default(),
-                    member_ids: readers.get(&name).cloned().unwrap_or_default(),
-                },
-                offsets: PartitionLag {
-                    committed: start_offset,
-                    end_offset: ends.get(&name).and_then(|end| Some(end.as_ref()?.0)),
-                    lag: lag_of(&name),
-                    member_id: None,
-                    partition: name.partition,
-                    topic: name.topic,
-                },
-            }
-        };
-        let partitions: Vec<_> = group
-            .partitions(offsets)
-            .into_iter()
-            .map(partition)
-            .collect();
-        let member = |member: GroupMember| MemberLag {
-            partitions: member.assigned.len(),
-            lag: member.assigned.iter().filter_map(lag_of).sum(),
-            member_id: member.member_id,
-            instance_id: None,
-            client_id: member.client_id,
-            host: member.host,
-            holds_up_rebalance: false,
-        };
+        let partitions = lags.partitions().map(|(name, row)| SharePartitionLag {
+            share: SharePartitionStats {
+                start_offset: row.committed,
+                totals: (offsets.0.get(name).map(|offset| offset.totals)).unwrap_or_default(),
+                member_ids: readers.get(name).cloned().unwrap_or_default(),
+            },
+            offsets: row,
+        });
+        let members = group.members.iter();
         Self {
+            members: members.map(|member| MemberLag::of(member, lags)).collect(),
+            partitions: partitions.collect(),
             group: group.group,
             state: group.state,
             group_type: SHARE,
             protocol_type: SHARE,
             assignor: group.assignor,
-            lag: partitions.iter().filter_map(|row| row.offsets.lag).sum(),
+            lag: lags.total(),
             totals: offsets.totals(),
-            members: group.members.into_iter().map(member).collect(),
-            partitions,
         }
     }
 

@@ -58,8 +58,8 @@ impl ShareOffsets {
         Self(own.map(|(name, offset)| (name.clone(), *offset)).collect())
     }
 
-    pub fn lag(&self) -> Option<i64> {
-        self.sum(|offset| offset.lag)
+    pub(crate) fn lag_in(&self, partition: &TopicPartition) -> Option<i64> {
+        self.0.get(partition)?.lag
     }
 
     pub fn totals(&self) -> Totals {
@@ -220,10 +220,10 @@ mod tests {
             let offsets = (0..)
                 .zip(lags)
                 .map(|(index, lag)| (TopicPartition::new("t", index), offset(*lag)));
-            ShareOffsets(offsets.collect())
+            ShareOffsets(offsets.collect()).sum(|offset| offset.lag)
         };
-        assert_eq!(with_lags(&[Some(2), Some(3)]).lag(), Some(5));
-        assert_eq!(with_lags(&[Some(2), None]).lag(), None);
-        assert_eq!(with_lags(&[]).lag(), None);
+        assert_eq!(with_lags(&[Some(2), Some(3)]), Some(5));
+        assert_eq!(with_lags(&[Some(2), None]), None);
+        assert_eq!(with_lags(&[]), None);
     }
 }

@@ -17,7 +17,7 @@ use super::request::GroupRequest;
 use super::share::{ShareEntry, ShareGroup};
 use super::timers::Alarm;
 use conversion::Conversion;
-use corelog_base::metrics::GroupSample;
+use corelog_base::metrics::{GroupOffset, GroupSample};
 use corelog_base::model::TopicPartition;
 #[cfg(test)]
 pub use offsets::{OFFSETS_PER_GROUP_MAX, PENDING_OFFSETS_PER_PARTITION_MAX};
@@ -66,19 +66,27 @@ impl<T> Group<T> {
     pub fn sample(&self) -> GroupSample {
         let offsets = self.offsets.iter().filter_map(|(_, partition, stored)| {
             let (topic, offset) = (stored?.topic_id, stored?.offset);
-            Some((TopicPartition { topic, partition }, offset))
+            let committed = GroupOffset {
+                offset,
+                finished_count: 0,
+            };
+            Some((TopicPartition { topic, partition }, committed))
         });
         let mut offsets: Vec<_> = offsets.collect();
         if let Protocol::Share(share) = &self.protocol {
-            offsets.extend(
-                share
-                    .offsets()
-                    .map(|offset| (offset.partition, offset.progress)),
-            );
+            offsets.extend(share.offsets().map(|stored| {
+                let start = GroupOffset {
+                    offset: stored.start,
+                    finished_count: stored.progress.since(stored.start),
+                };
+                (stored.partition, start)
+            }));
         }
         GroupSample {
             id: self.id.shared(),
             member_count: self.member_count(),
+            is_share_group: matches!(self.protocol, Protocol::Share(_)),
+            subscribed: self.protocol.subscribed_topics(),
             offsets,
             blocking_members: self.protocol.blocking_members(),
         }

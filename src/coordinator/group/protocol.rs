@@ -143,6 +143,15 @@ impl<T> Protocol<T> {
         }
     }
 
+    /// The topics that members are known to subscribe to. A topic may repeat.
+    pub fn subscribed_topics(&self) -> Vec<TopicName> {
+        match self {
+            Self::Classic(classic) => classic.subscribed_topics().cloned().collect(),
+            Self::Consumer(consumer) => consumer.subscribed_topics().cloned().collect(),
+            Self::Share(share) => share.subscribed_topics().into_iter().cloned().collect(),
+        }
+    }
+
     /// Since when no member has needed the topic's offsets, or `None` if members may still need them. An offset's retention counts from this time
     /// or from its commit, whichever is later.
     pub fn unused_since(&self, topic: &TopicName) -> Option<TimestampMs> {

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use crate::hosted::partition::HostedPartition;
 use crate::read::empty_batches;
 use crate::read::position::Detour;
-use crate::read_item::{ReadDone, ReadItem, Unread};
+use crate::read_item::{ReadClient, ReadDone, ReadItem, Unread};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{FilePosition, IsolationLevel, Offset};
@@ -40,7 +40,12 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
 
 /// Like `done`, with the aborted transactions that a `read_committed` consumer must filter out of `run`.
 pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) -> ReadDone {
-    counted(partition, uncounted_with_records(partition, item, run))
+    let done = uncounted_with_records(partition, item, run);
+    if item.client == ReadClient::Debugging {
+        // Such a tool, or the measurement of a lag, is no consumer.
+        return done;
+    }
+    counted(partition, done)
 }
 
 /// Adds the records to the topic's traffic.

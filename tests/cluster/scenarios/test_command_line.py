@@ -97,7 +97,7 @@ def consume_stops_and_filters(cli: CommandLine) -> None:
 def groups_show_their_lag(cli: CommandLine) -> None:
     cli.run("group reset-offsets billing --topic events:1 --to-latest --yes")
     assert {group["group"]: group["lag"] for group in cli.json("group list")}["billing"] == 6
-    assert [line.split()[-1] for line in cli.lines("group list") if line.startswith("billing")] == ["6"]
+    assert [line.split()[4] for line in cli.lines("group list") if line.startswith("billing")] == ["6"]
     with cli.start("group describe billing --watch --interval 50ms --json") as watch:
         assert json.loads(watch.stdout.readline())[0]["lag"] == 6
         cli.cluster.script("restart", 1)

@@ -144,7 +144,7 @@ def test_series_match_the_traffic_through_failures_a_deletion_and_the_limit(bina
         expect(cluster, of_topic("far", partitions=1) | of_topic("near", partitions=None) | {'series_omitted{kind="topic"}': 4 * 8})
         limit_series(cluster, 3)
         # One omitted series names the member of "joined", which never sends its SyncGroup.
-        expect(cluster, {members(ODD_LABEL): 0, members("g"): None, members("joined"): 1, 'series_omitted{kind="group"}': 6})
+        expect(cluster, {members(ODD_LABEL): 0, members("g"): None, members("joined"): 1, 'series_omitted{kind="group"}': 10})
         limit_series(cluster, 10_000)
 
         assert far.ask(coordinator, DELETE_TOPICS, 1, array([string("far")]) + int32(30_000)).content.endswith(int16(NONE))

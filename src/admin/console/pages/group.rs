@@ -14,7 +14,7 @@ use crate::console::html::units::{count, duration, known, length};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
 use crate::viewer::Viewer;
-use corelog_client::lag::{MemberLag, PartitionLag};
+use corelog_client::lag::{Lag, MemberLag, PartitionLag};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::share::{SharePartitionStats, Totals};
 
@@ -36,8 +36,8 @@ struct Details {
     #[serde(rename = "type")]
     group_type: &'static str,
     assignor: String,
-    lag: Option<i64>,
-    lag_seconds: Option<f64>,
+    #[serde(flatten)]
+    lag: Lag,
     /// The counts of redelivered and given-up records. Only share groups have them.
     #[serde(flatten)]
     totals: Option<Totals>,
@@ -51,7 +51,6 @@ struct Details {
 struct PartitionRow {
     #[serde(flatten)]
     offsets: PartitionLag,
-    lag_seconds: Option<f64>,
     #[serde(flatten)]
     share: Option<SharePartitionStats>,
 }
@@ -91,15 +90,17 @@ impl Details {
                 .chain(&member.instance_id)
                 .any(|text| matches(text))
         });
-        members.sort_by_key(|member| std::cmp::Reverse((member.holds_up_rebalance, member.lag)));
-        let partitions = group.partitions.iter().zip(&detail.lag_seconds);
-        let partitions = partitions.filter(|(row, _)| context.viewer.sees_topic(&row.topic));
+        members.sort_by_key(|member| {
+            std::cmp::Reverse((member.holds_up_rebalance, member.lag.records))
+        });
+        let partitions = group.partitions.iter();
+        let partitions = partitions.filter(|row| context.viewer.sees_topic(&row.topic));
         let share_of = |row: &PartitionLag| {
             detail
                 .share_stats
                 .get(&TopicPartition::new(&row.topic, row.partition))
         };
-        let partitions = partitions.filter(|(row, _)| {
+        let partitions = partitions.filter(|row| {
             let readers = share_of(row)
                 .into_iter()
                 .flat_map(|share| &share.member_ids);
@@ -109,16 +110,14 @@ impl Details {
             state: group.state.clone(),
             group_type: group.group_type,
             assignor: group.assignor.clone(),
-            lag: total.records,
-            lag_seconds: total.seconds,
+            lag: total.lag,
             totals: detail.is_share_group.then_some(total.share),
             member_count: group.members.len(),
             members: members.into_iter().take(MEMBERS_LISTED_MAX).collect(),
             partitions: query
                 .page_of(partitions.collect())
-                .map(|(offsets, lag_seconds)| PartitionRow {
+                .map(|offsets| PartitionRow {
                     offsets: offsets.clone(),
-                    lag_seconds: *lag_seconds,
                     share: share_of(offsets).cloned(),
                 }),
         }
@@ -127,24 +126,24 @@ impl Details {
 
 /// The members, with the count and the lag of only those partitions that `viewer` sees.
 fn members_as_seen(detail: &GroupDetail, viewer: &Viewer) -> Vec<MemberLag> {
-    let mut seen = BTreeMap::<&str, (usize, i64)>::new();
+    let mut seen = BTreeMap::<&str, (usize, Lag)>::new();
     let rows = detail.lag.partitions.iter();
-    for row in rows.filter(|row| viewer.sees_topic(&row.topic)) {
+    for row in rows.filter(|row| !row.is_deleted && viewer.sees_topic(&row.topic)) {
         let share = detail
             .share_stats
             .get(&TopicPartition::new(&row.topic, row.partition));
         let readers = share.into_iter().flat_map(|share| &share.member_ids);
         for id in readers.chain(&row.member_id) {
-            let (partitions, lag) = seen.entry(id).or_default();
+            let (partitions, lag) = seen.entry(id).or_insert((0, Lag::ZERO));
             *partitions += 1;
-            *lag = lag.saturating_add(row.lag.unwrap_or(0));
+            *lag = lag.plus(row.lag);
         }
     }
     let members = detail.lag.members.iter().map(|member| {
         let (partitions, lag) = seen
             .get(member.member_id.as_str())
             .copied()
-            .unwrap_or_default();
+            .unwrap_or((0, Lag::ZERO));
         MemberLag {
             partitions,
             lag,
@@ -194,8 +193,8 @@ impl Page for GroupPage {
                 (search(query, "Topic or member"))
             }
             dl.tiles {
-                (fact("lag in records", known(group.lag, count)))
-                (fact("lag in time", known(group.lag_seconds, duration)))
+                (fact("lag in records", known(group.lag.records, count)))
+                (fact("lag in time", known(group.lag.seconds, duration)))
                 (fact("members", length(group.member_count)))
                 @if let Some(totals) = group.totals {
                     (fact("redeliveries", known(totals.redeliveries, count)))
@@ -208,14 +207,14 @@ impl Page for GroupPage {
                 td { (name(&member.client_id)) }
                 td { (name(&member.host)) }
                 td.n { (length(member.partitions)) }
-                td.n { (count(member.lag)) }
+                td.n { (known(member.lag.records, count)) }
             }))
             h2 { "Partitions" small { "the largest lag first" } }
-            (table(&partitions, &group.partitions.rows, "No partitions found.", |PartitionRow { offsets, lag_seconds, share }| html! {
+            (table(&partitions, &group.partitions.rows, "No partitions found.", |PartitionRow { offsets, share }| html! {
                 td { (parts::topic_link(&offsets.topic)) }
                 td.n { (offsets.partition) }
-                td.n { (known(offsets.lag, count)) }
-                td.n { (known(*lag_seconds, duration)) }
+                td.n { (known(offsets.lag.records, count)) }
+                td.n { (known(offsets.lag.seconds, duration)) }
                 td.n { (known(offsets.committed, count)) }
                 td.n { (known(offsets.end_offset, count)) }
                 @if let Some(share) = share {

@@ -35,10 +35,7 @@ pub fn build(context: &Context, groups: &Surveyed<Vec<GroupSummary>>) -> Groups 
         .filter(|group| topic.is_empty() || group.topics.iter().any(|name| name == topic))
         .collect();
     selected.sort_by(|one, other| {
-        other
-            .lag
-            .cmp(&one.lag)
-            .then_with(|| one.group.cmp(&other.group))
+        (other.lag.records.cmp(&one.lag.records)).then_with(|| one.group.cmp(&other.group))
     });
     Groups {
         groups: context.query.page_of(selected),
@@ -102,7 +99,7 @@ impl Page for Groups {
             }
             @if !query.get("topic").is_empty() {
                 p.notice {
-                    "Only groups with a committed offset for " (parts::name(query.get("topic"))) ". "
+                    "Only groups that read " (parts::name(query.get("topic"))) ". "
                     a href=(query.link_with("topic", "")) { "Show all" }
                 }
             }
@@ -110,8 +107,8 @@ impl Page for Groups {
             (table(&columns, &self.groups.rows, "No groups found.", |row| html! {
                 td { a href=(link("/group", [("id", row.group.as_str())])) { (parts::name(&row.group)) } }
                 td { (state_badge(&row.state)) }
-                td.n { (known(row.lag, count)) }
-                td.n { (known(row.lag_seconds, duration)) }
+                td.n { (known(row.lag.records, count)) }
+                td.n { (known(row.lag.seconds, duration)) }
                 td.n { (known(row.member_count, length)) }
                 td {
                     @for (index, topic) in row.topics.iter().take(TOPICS_NAMED_MAX).enumerate() {

@@ -1,6 +1,6 @@
 //! Asks several brokers at once, and records those that do not answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,6 +13,7 @@ use corelog_base::model::{NodeId, Offset, PartitionIndex};
 use corelog_client::cluster::Cluster;
 use corelog_client::connection::{ClientOptions, Connection};
 use corelog_client::error::ClientError;
+use corelog_client::lag::{FetchAllowance, Leaders, Oldest, Position, oldest_unread};
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
 use corelog_client::security::Security;
@@ -206,6 +207,44 @@ impl Peers {
                 error,
             })
             .collect()
+    }
+}
+
+impl Leaders for &Peers {
+    fn partition_counts(&mut self, topics: &BTreeSet<&str>) -> BTreeMap<String, i32> {
+        let count = |name| {
+            self.image()
+                .topic(name)
+                .map(|topic| topic.partition_count())
+        };
+        let counts = (topics.iter()).map(|&name| (name.to_owned(), count(name).unwrap_or(0)));
+        counts.collect()
+    }
+
+    fn offsets_at(
+        &mut self,
+        partitions: &BTreeSet<&TopicPartition>,
+        at: OffsetAt,
+    ) -> BTreeMap<TopicPartition, Offset> {
+        self.offsets(partitions.iter().copied(), at)
+    }
+
+    fn oldest(&mut self, positions: &[Position]) -> BTreeMap<Position, Oldest> {
+        let (peers, allowance) = (*self, FetchAllowance::default());
+        let led_by =
+            |node| (positions.iter()).filter(move |(name, _)| peers.leader_of(name) == Some(node));
+        let answers = peers.ask(
+            |node| led_by(node).next().is_some(),
+            |cluster, broker| {
+                let mut found = Vec::new();
+                for position in led_by(broker.node).take_while(|_| !peers.is_out_of_time()) {
+                    let oldest = oldest_unread(cluster, broker, position, &allowance)?;
+                    found.extend(oldest.map(|oldest| (position.clone(), oldest)));
+                }
+                Ok(found)
+            },
+        );
+        answers.into_values().flatten().collect()
     }
 }
 

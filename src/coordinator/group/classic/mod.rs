@@ -235,6 +235,10 @@ impl<T> Membership<T> {
         }
     }
 
+    pub fn subscribed_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.subscribed.iter().flatten()
+    }
+
     /// Whether the subscribed topics of all members are known.
     pub fn knows_subscriptions(&self) -> bool {
         self.subscribed.is_some()

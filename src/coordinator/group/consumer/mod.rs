@@ -101,6 +101,10 @@ impl<T> ConsumerGroup<T> {
         self.roster.is_subscribed(topic)
     }
 
+    pub fn subscribed_topics(&self) -> impl Iterator<Item = &TopicName> {
+        self.roster.topic_lists().flat_map(|list| list.iter())
+    }
+
     pub fn uses_regex(&self, regex: &str) -> bool {
         self.roster.uses_regex(regex)
     }

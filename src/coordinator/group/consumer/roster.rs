@@ -416,9 +416,14 @@ impl Roster {
 
     /// Whether `may_subscribe` is true for at least one member.
     pub fn is_subscribed(&self, topic: &TopicName) -> bool {
-        let matched = self.regexes.values().map(|resolved| &resolved.topics);
-        let mut lists = self.topic_lists.0.keys().chain(matched);
+        let mut lists = self.topic_lists();
         self.has_unresolved_regex() || lists.any(|list| list.binary_search(topic).is_ok())
+    }
+
+    /// The distinct lists that members subscribe to, by name or with a regular expression.
+    pub fn topic_lists(&self) -> impl Iterator<Item = &TopicNames> {
+        let matched = self.regexes.values().map(|resolved| &resolved.topics);
+        self.topic_lists.0.keys().chain(matched)
     }
 }
 

@@ -21,6 +21,13 @@ const WRITE_BYTES_MAX: usize = 128 * 1024;
 const RECORD_BYTES_MAX: usize = 160;
 
 impl ShareGroup {
+    pub fn subscribed_topics(&self) -> BTreeSet<&TopicName> {
+        let members = self.members.values();
+        members
+            .flat_map(|member| member.profile.topics.iter())
+            .collect()
+    }
+
     /// Gives a state to each partition of these topics that has none. A topic without room is
     /// skipped, so that members can still join. Its first load tries again.
     pub(super) fn add_subscribed<T>(

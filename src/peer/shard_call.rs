@@ -88,6 +88,8 @@ pub enum AppendOutcome {
     },
     /// The reason, for the log. The batch may or may not be appended.
     Failed(String),
+    /// The topic's config does not admit the batch, so a retry fails too. From cluster level 10.
+    Refused(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]

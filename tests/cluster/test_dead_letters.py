@@ -4,6 +4,7 @@ import contextlib
 import random
 import subprocess
 import threading
+import time
 
 import pytest
 from confluent_kafka import Producer
@@ -143,6 +144,61 @@ def test_a_record_that_the_topics_codec_grows_beyond_the_limit_gets_a_dead_lette
     produce(cluster.bootstrap, values)
     reject(member, len(values))
     assert contents(await_letters(cluster.bootstrap, DLQ, len(values))) == numbered(values) | {0: (None, None)}
+
+
+def test_a_compacted_topic_gets_dead_letters_that_compaction_keeps(start):
+    cluster, queue, member = start()
+    create_topic(queue, DLQ, ENABLED | {"cleanup.policy": "compact"})
+    queue.append(1, value=b"job")
+    produce(cluster.bootstrap, [None])
+    reject(member, 2)
+    assert contents(await_letters(cluster.bootstrap, DLQ, 2)) == {0: (b"jobs:jobs:0:0", b"job"), 1: (b"0", b"")}
+    queue.await_lag(0)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "configs",
+    [None, {}, ENABLED | {"max.message.bytes": 100}, ENABLED | {"message.timestamp.before.max.ms": 0}],
+    ids=["missing", "not-enabled", "too-small", "timestamps"],
+)
+def test_a_permanent_refusal_stops_no_group_and_names_the_records_without_a_letter(start, configs):
+    cluster, queue, member = start()
+    queue.configure({"share.partition.max.record.locks": 100})
+    if configs is not None:
+        create_topic(queue, DLQ, configs)
+    for _ in range(3):
+        queue.append(100)
+    reject(member, 300)
+    queue.await_lag(0)
+    dropped, written = (cluster.of_shards(1, f"share_dead_letters{name}_total") for name in ("_dropped", ""))
+    assert dropped + written == 300
+    assert not dropped or "dropped dead letters" in cluster.path(1, "broker.log").read_text()
+
+
+@pytest.mark.long
+def test_a_topic_below_its_minimum_isr_gets_no_batches_and_loses_no_letter(start_cluster):
+    cluster = start_cluster(3, SETTINGS)
+    values = [random.Random(number).randbytes(300_000) for number in range(3)]
+    with SchemaWire(cluster.clients[1]) as wire:
+        queue = Queue(wire, "jobs", configs=GROUP_CONFIGS)
+        source = states(cluster.clients[1], "jobs")[0].leader
+        leader, follower = (node for node in cluster.clients if node != source)
+        create_topic(queue, DLQ, ENABLED | {"min.insync.replicas": 2}, (leader, follower))
+    with ShareMember(cluster.clients[states(cluster.clients[1], "__consumer_offsets")[0].leader], queue, "member") as member:
+        member.join()
+    produce(cluster.bootstrap, values)
+    cluster.script("stop", follower)
+    until("the ISR has shrunk", lambda: len(states(cluster.clients[source], DLQ)[0].isr) == 1)
+    with ShareMember(cluster.clients[source], queue, "member") as member:
+        reject(member, len(values))
+    time.sleep(3)
+    read_bytes = cluster.metric(source, 'topic_bytes_out_total{topic="jobs"}')
+    failures = cluster.of_shards(source, "share_dead_letter_failures_total")
+    until("the write keeps failing", lambda: cluster.of_shards(source, "share_dead_letter_failures_total") > failures + 3)
+    assert cluster.metric(source, 'topic_bytes_out_total{topic="jobs"}') == read_bytes
+    cluster.script("restart", follower)
+    assert contents(await_letters(cluster.bootstrap, DLQ, len(values))) == numbered(values)
 
 
 @pytest.mark.long

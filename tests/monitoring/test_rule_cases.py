@@ -42,6 +42,13 @@ def disks(name: str, *values: str | float) -> list[dict[str, str]]:
     return [series(f"log_dir_{name}", value, log_dir=f"/{number}") for number, value in enumerate(values, 1)]
 
 
+def group_lag(group: str, members: int, records: int, seconds: str | float) -> list[dict[str, str]]:
+    """The series of a group that reads the topic `orders`."""
+    lags = {"records": records, "seconds": seconds}
+    of_topic = [series(f"consumer_group_lag_{unit}", values, group=group, topic="orders") for unit, values in lags.items()]
+    return [*of_topic, series("consumer_group_members", members, group=group)]
+
+
 def latencies(api: str, fast: int) -> list[dict[str, str]]:
     """Of 1,000 requests a minute, `fast` take up to 0.25 s and the others up to 2.25 s."""
     counts = {"0.25": fast, "2.25": 1000, "+Inf": 1000}
@@ -229,6 +236,18 @@ CASES = {
         CLUSTER,
         shards("share_records_exhausted_total", ONCE, 0),
         shards("share_records_exhausted_total", "3x20 0x19") + shards("share_records_rejected_total", RISING),
+    ),
+    "CorelogDeadLettersDropped": Case(
+        "a dropped dead letters in the last hour, because their topic refuses them",
+        NODE,
+        shards("share_dead_letters_dropped_total", ONCE, 0),
+        shards("share_dead_letters_dropped_total", 3) + shards("share_dead_letter_failures_total", LONG_AGO),
+    ),
+    "CorelogConsumerStuck": Case(
+        "corelog: group billing has members, but is stuck 200k records behind on orders",
+        CLUSTER | {"group": "billing", "topic": "orders"},
+        group_lag("billing", 1, 200_000, "0+60x40"),
+        group_lag("abandoned", 0, 200_000, "0+60x40") + group_lag("behind", 1, 200_000, 3600) + group_lag("close", 1, 5, "0+60x40"),
     ),
     "CorelogDeadLettersFailing": Case(
         "a cannot write the dead letters of a share group",

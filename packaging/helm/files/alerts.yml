@@ -372,6 +372,18 @@ groups:
           summary: "{{ $labels.job }}: group {{ $labels.group }} is {{ $value | humanize }} records behind on {{ $labels.topic }}, and the lag grows"
           runbook: docs/operations.md#consumer-lag
 
+      # The age of the oldest unread batch rises by one second per second only while the group does not move.
+      - alert: CorelogConsumerStuck
+        expr: >-
+          max by (job, group, topic) (last_over_time(corelog_consumer_group_lag_records[3m])) > 10000
+          and max by (job, group, topic) (deriv(corelog_consumer_group_lag_seconds[10m])) > 0.9
+          and on (job, group) max by (job, group) (last_over_time(corelog_consumer_group_members[3m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: group {{ $labels.group }} has members, but is stuck {{ $value | humanize }} records behind on {{ $labels.topic }}"
+          runbook: docs/operations.md#consumer-lag
+
       # A rejection is the application's own decision, so it raises no alert.
       - alert: CorelogShareRecordsGivenUp
         expr: sum by (job) (increase(corelog_share_records_exhausted_total[1h])) > 0
@@ -386,6 +398,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot write the dead letters of a share group"
+          runbook: docs/operations.md#consumer-lag
+
+      - alert: CorelogDeadLettersDropped
+        expr: sum by (job, instance) (increase(corelog_share_dead_letters_dropped_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped dead letters in the last hour, because their topic refuses them"
           runbook: docs/operations.md#consumer-lag
 
       # A coordinator aborts a transaction after transaction.max.timeout.ms at the latest, which is 15 minutes by default.

@@ -101,6 +101,8 @@ catalogue! {
         ShareDeadLettersUncopied => ("share_dead_letters_uncopied", "Dead letters that lack the key and value to copy, because the record was \
              deleted, too large or undecodable"),
         ShareDeadLetterFailures => ("share_dead_letter_failures", "Failed attempts to write dead letters that have waited for more than a second"),
+        ShareDeadLettersDropped => ("share_dead_letters_dropped", "Records finished without their dead letter, because a permanent refusal \
+             had stopped their delivery"),
         ShareLocksExpired => ("share_locks_expired", "Record locks that have expired without an acknowledgement"),
         TransactionCommits => ("transaction_commits", "Committed transactions whose markers are written"),
         TransactionAborts => ("transaction_aborts", "Aborted transactions whose markers are written, including timeouts and fencing"),

@@ -429,6 +429,12 @@ impl SharePartition {
         None
     }
 
+    /// Whether no further record is delivered until the start offset moves.
+    pub fn is_window_full(&self) -> bool {
+        let slot_count_max = self.rules().lock_count_max;
+        self.with_window(|window| window.slot_count() >= slot_count_max) == Some(true)
+    }
+
     pub fn finish_archiving(&self, letters: &[DeadLetter]) {
         self.unlock(&self.rules(), |window| window.finish_archiving(letters));
     }

@@ -27,6 +27,7 @@ use corelog_coordinator::transaction::{
     Producer, TransactionError, TransactionReply, TransactionRequest,
 };
 use corelog_io::planted::Planted;
+use corelog_metadata::ClusterLevel;
 use corelog_partition::leader::Acks;
 use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_peer::shard_call::{
@@ -58,7 +59,7 @@ pub enum LocalCall {
     ForcedAbort(Call<Vec<Tracking>>),
     RepairRead(Call<Vec<RepairPiece>>),
     CommitSync(Call<Vec<SyncOutcome>>),
-    DeadLetters(Call<Vec<AppendReply>>),
+    DeadLetters(Call<Vec<AppendReply>>, ClusterLevel),
     ResumeDeadLetters(Call<()>),
 }
 
@@ -127,7 +128,8 @@ impl LocalShards {
                     timeout: DEAD_LETTER_TIMEOUT,
                     sent_at: self.context.clock().monotonic(),
                 };
-                LocalCall::DeadLetters(self.call(shard, |reply| Command::Append(request, reply)))
+                let call = self.call(shard, |reply| Command::Append(request, reply));
+                LocalCall::DeadLetters(call, self.context.newest_image().level())
             }
             Request::ResumeDeadLetters(id) => {
                 let group = GroupId::new(&id.group);
@@ -241,8 +243,8 @@ impl LocalCall {
             Self::RepairRead(call) => Response::RepairRead(Box::new(call.await.remove(0))),
             Self::CommitSync(call) => Response::CommitSync(call.await.remove(0)),
             Self::ForcedAbort(call) => Response::ForcedAbort(call.await.remove(0)),
-            Self::DeadLetters(call) => {
-                Response::DeadLetters(Box::new(append_outcome_of(call.await.remove(0))))
+            Self::DeadLetters(call, level) => {
+                Response::DeadLetters(Box::new(append_outcome_of(call.await.remove(0), level)))
             }
             Self::ResumeDeadLetters(call) => {
                 call.await;
@@ -340,7 +342,7 @@ fn marker_result_of(reply: AppendReply) -> MarkerResult {
     }
 }
 
-fn append_outcome_of(reply: AppendReply) -> AppendOutcome {
+fn append_outcome_of(reply: AppendReply, level: ClusterLevel) -> AppendOutcome {
     match reply {
         Ok(_) => AppendOutcome::Replicated,
         Err(PartitionError::InvalidBatch(
@@ -354,7 +356,17 @@ fn append_outcome_of(reply: AppendReply) -> AppendOutcome {
         Err(why) => {
             let text = why.to_string();
             let char_count_max = REFUSAL_BYTES_MAX / size_of::<char>();
-            AppendOutcome::Failed(text.chars().take(char_count_max).collect())
+            let text = text.chars().take(char_count_max).collect();
+            match why {
+                PartitionError::InvalidBatch(_)
+                | PartitionError::InvalidTimestamps { .. }
+                | PartitionError::MirrorReadOnly
+                    if level >= ClusterLevel::SafeDefaults =>
+                {
+                    AppendOutcome::Refused(text)
+                }
+                _ => AppendOutcome::Failed(text),
+            }
         }
     }
 }

@@ -213,7 +213,7 @@ pub fn run(
         }
         Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
-        Workload::Shares => scenario.play_shares(),
+        Workload::Shares => scenario.play_shares(planted.is_none() && seed % 4 == 2),
         Workload::Defaults => scenario.play_defaults(),
     };
     let played = played.and_then(|()| {

@@ -28,6 +28,7 @@ pub(super) struct LetterBatch<'a> {
     /// The dead letters that may still be added, in offset order. Empty once the batch is full.
     rest: &'a [DeadLetter],
     batch_bytes_max: usize,
+    is_compacted: bool,
     timestamp: TimestampMs,
     builder: BatchBuilder,
     uncopied_count: u64,
@@ -44,9 +45,19 @@ impl<'a> LetterBatch<'a> {
             origin,
             rest: letters,
             batch_bytes_max,
+            is_compacted: false,
             timestamp,
             builder: BatchBuilder::new(),
             uncopied_count: 0,
+        }
+    }
+
+    /// A compacted topic refuses a record without a key, and deletes one without a value. So such a
+    /// dead letter gets a key that no other record has, and an empty value.
+    pub fn for_compaction(self, is_compacted: bool) -> Self {
+        Self {
+            is_compacted,
+            ..self
         }
     }
 
@@ -114,9 +125,11 @@ impl<'a> LetterBatch<'a> {
         let bare_bytes = RECORD_FRAME_BYTES_MAX
             + headers.len() * HEADER_FRAME_BYTES_MAX
             + header_bytes.iter().sum::<usize>();
-        let size_bytes = |content: &Content<'_>| {
-            let parts = content.iter().flatten();
-            bare_bytes + parts.map(|part| part.len()).sum::<usize>()
+        let Origin { group, topic, .. } = self.origin;
+        let own_key = (self.is_compacted).then(|| format!("{group}:{topic}:{partition}:{offset}"));
+        let own_key = own_key.as_deref().map(str::as_bytes);
+        let size_bytes = |[key, value]: &Content<'_>| {
+            bare_bytes + key.or(own_key).map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len)
         };
         let fitting = content.filter(|content| {
             RECORD_BATCH_HEADER_BYTES + size_bytes(content) <= self.batch_bytes_max
@@ -128,7 +141,9 @@ impl<'a> LetterBatch<'a> {
             return;
         }
         let headers = headers.map(|(name, value)| (name, Some(value.as_bytes())));
-        self.builder.push(self.timestamp, key, value, &headers);
+        let value = value.or(self.is_compacted.then_some(&[][..]));
+        self.builder
+            .push(self.timestamp, key.or(own_key), value, &headers);
         self.uncopied_count += u64::from(fitting.is_none());
         self.rest = &self.rest[1..];
     }

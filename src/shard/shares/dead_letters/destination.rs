@@ -2,6 +2,7 @@
 
 use super::Obstacle;
 use crate::context::ShardContext;
+use crate::partition_error::PartitionError;
 use corelog_base::config::share_settings::{DEAD_LETTER_ENABLE, DeadLetterRules};
 use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
@@ -11,6 +12,7 @@ use corelog_peer::shard_call::BATCH_BYTES_MAX;
 pub(super) struct Destination {
     pub partition: TopicPartition,
     pub batch_bytes_max: usize,
+    pub is_compacted: bool,
 }
 
 /// `creations` admits one request to the controller at a time.
@@ -29,7 +31,10 @@ pub(super) async fn find_or_create(
     if is_to_be_created(&find(context, rules, source)) {
         create(context, &rules.topic).await?;
     }
-    find(context, rules, source)
+    find(context, rules, source).map_err(|obstacle| match obstacle {
+        Obstacle::Missing => Obstacle::NotCreatedYet("this broker does not know it yet".into()),
+        other => other,
+    })
 }
 
 fn find(
@@ -48,11 +53,29 @@ fn find(
     }
     let defaults = context.config().topic_defaults;
     let config = (defaults.with_overrides(&topic.overrides)).unwrap_or(defaults);
+    let partition = TopicPartition {
+        topic: topic.id,
+        partition: PartitionIndex(source.0 % topic.partition_count()),
+    };
+    // The metadata shows this refusal for free, before any record is read or sent.
+    let state = &topic.partitions[partition.partition.0 as usize];
+    let (in_sync_count, needed_count) = (
+        state.isr.len(),
+        config.min_in_sync_count(state.replication_factor()),
+    );
+    if state.leader.is_none() {
+        return Err(Obstacle::NotAppended("the partition has no leader".into()));
+    }
+    if in_sync_count < needed_count {
+        let refusal = PartitionError::NotEnoughReplicas {
+            in_sync_count,
+            needed_count,
+        };
+        return Err(Obstacle::NotAppended(refusal.to_string()));
+    }
     Ok(Destination {
-        partition: TopicPartition {
-            topic: topic.id,
-            partition: PartitionIndex(source.0 % topic.partition_count()),
-        },
+        partition,
+        is_compacted: config.cleanup_policy.compact,
         batch_bytes_max: config.max_message_bytes.min(BATCH_BYTES_MAX),
     })
 }
@@ -76,9 +99,12 @@ async fn create(context: &ShardContext, name: &str) -> Result<(), Obstacle> {
         reply,
     };
     let results = context.controller().ask(command).await;
-    let mut results = results.map_err(|gone| Obstacle::NotCreated(gone.to_string()))?;
+    let mut results = results.map_err(|gone| Obstacle::NotCreatedYet(gone.to_string()))?;
     match results.remove(0) {
         Ok(_) | Err(CreateTopicError::Exists(_) | CreateTopicError::NotFollowed(_)) => Ok(()),
+        Err(
+            error @ (CreateTopicError::NotStored(_) | CreateTopicError::CoordinatorAway { .. }),
+        ) => Err(Obstacle::NotCreatedYet(error.to_string())),
         Err(error) => Err(Obstacle::NotCreated(error.to_string())),
     }
 }

@@ -1,11 +1,12 @@
 //! Dead-letter topics (KIP-1191). `writer` is the task that finishes a share partition's archiving
 //! records: it finds the `destination`, builds a `batch` with the `copies` of their keys and values,
-//! and has it appended. `resume` starts that task where no member fetches.
+//! and has it appended, at the pace that `retries` allows. `resume` starts that task where no member fetches.
 
 mod batch;
 mod copies;
 mod destination;
 pub mod resume;
+mod retries;
 pub mod writer;
 
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use crate::partition_error::PartitionError;
 
 /// Why dead letters cannot be written now. Their records stay archiving, and the write is retried.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 enum Obstacle {
     #[error("the group has no dead-letter topic")]
     NotConfigured,
@@ -26,6 +27,8 @@ enum Obstacle {
     Missing,
     #[error("the topic cannot be created: {0}")]
     NotCreated(String),
+    #[error("the topic cannot be created now: {0}")]
+    NotCreatedYet(String),
     #[error("the topic lacks errors.deadletterqueue.group.enable=true")]
     NotEnabled,
     #[error("the records to copy cannot be read: {0}")]
@@ -36,4 +39,25 @@ enum Obstacle {
     TooLarge,
     #[error("{0}")]
     NotAppended(String),
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl Obstacle {
+    /// Whether it lasts until an operator changes something.
+    fn is_permanent(&self) -> bool {
+        match self {
+            Self::WrongPrefix(_)
+            | Self::Missing
+            | Self::NotCreated(_)
+            | Self::NotEnabled
+            | Self::TooLarge
+            | Self::Refused(_) => true,
+            Self::Unreadable(error) => matches!(error, PartitionError::Read(_)),
+            Self::NotConfigured
+            | Self::NotCreatedYet(_)
+            | Self::NotReadYet
+            | Self::NotAppended(_) => false,
+        }
+    }
 }

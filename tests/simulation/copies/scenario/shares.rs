@@ -32,7 +32,7 @@ const DRAINS_WITHIN_MS: u64 = 300_000;
 type Groups = Vec<Rc<Group>>;
 
 impl Scenario {
-    pub(super) fn play_shares(&mut self) -> Option<()> {
+    pub(super) fn play_shares(&mut self, compacts_letters: bool) -> Option<()> {
         let mut clients = if self.load.uses_transactions.get() {
             self.create_transaction_topics()?;
             self.start_transactions(false)?
@@ -53,6 +53,9 @@ impl Scenario {
         let created =
             self.spawn(|load| async move { admin::create_plain_topic(&load, &name).await });
         self.finish("a topic is created", vec![created])?;
+        if compacts_letters {
+            self.finish("it is compacted", vec![self.spawn(compact_dead_letters)])?;
+        }
         let (groups, members) = self.start_groups(STRESSED, |_, _| Ledger::default())?;
         self.stage.run_for(1_000)?;
         self.finish(
@@ -131,5 +134,18 @@ async fn enable_dead_letters(load: Rc<Load>) {
     let name = dead_letter_topic(STRESSED);
     while admin::set_config_of(&load, Some(&name), DEAD_LETTER_ENABLE, "true").await != Some(0) {
         think(200).await;
+    }
+}
+
+/// The cleaner must not run, because records with the same key each need their dead letter.
+async fn compact_dead_letters(load: Rc<Load>) {
+    let name = dead_letter_topic(STRESSED);
+    for (config, value) in [
+        ("min.compaction.lag.ms", "31536000000000"),
+        ("cleanup.policy", "compact"),
+    ] {
+        while admin::set_config_of(&load, Some(&name), config, value).await != Some(0) {
+            think(200).await;
+        }
     }
 }

@@ -15,11 +15,12 @@ use crate::copies::load::{Load, Topic};
 
 const LATEST: i64 = -1;
 
-/// The checksums of a record's key and value.
+/// The checksums of a record's key and value. An empty value counts as none, because a compacted
+/// dead-letter topic gets one instead.
 pub type Content = [Option<u32>; 2];
 
 pub fn content_of(record: &Record<'_>) -> Content {
-    [record.key, record.value].map(|part| part.map(crc32c))
+    [record.key, record.value].map(|part| part.filter(|bytes| !bytes.is_empty()).map(crc32c))
 }
 
 pub struct Letter {
@@ -144,10 +145,17 @@ fn letter_of(record: &Record<'_>, group: &str) -> Option<Letter> {
         let value = found.and_then(|(_, value)| value);
         str::from_utf8(value.expect("a dead letter has all headers")).expect("a header is text")
     };
+    let mut content = content_of(record);
+    // The key that a compacted topic needs, where the record has none or is not copied.
+    content[0].take_if(|_| {
+        record
+            .key
+            .is_some_and(|key| key.starts_with(group.as_bytes()))
+    });
     (header(".group") == group).then(|| Letter {
         offset: header(".offset").parse().expect("it is a number"),
         delivery_count: header(".delivery.count").parse().expect("it is a number"),
         is_rejected: header(".message").contains("rejected"),
-        content: content_of(record),
+        content,
     })
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use corelog_base::config::{self, BrokerConfig};
 use corelog_base::model::Principal;
+use corelog_io::clock::Monotonic;
 use corelog_metadata::ClientQuotas;
 use corelog_metadata::quota::{Budget, Budgets, QuotaKind, Rate, Windows};
 use corelog_shard::runtime::Shard;
@@ -25,6 +26,8 @@ struct Found {
 pub(crate) struct Limit {
     pub rate: Rate,
     pub budget: Arc<Budget>,
+    /// When the budget has paid for this connection's last share fetch.
+    pub paid_at: Monotonic,
     is_used: bool,
 }
 
@@ -91,6 +94,7 @@ impl ClientLimits {
                 Some(Limit {
                     budget: budgets.of(&rate, windows, shard.clock().monotonic()),
                     rate,
+                    paid_at: Monotonic::ZERO,
                     is_used: false,
                 })
             })

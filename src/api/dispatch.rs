@@ -163,11 +163,7 @@ pub fn dispatch(
             is_exclusive: context.throttle.fetch_bytes_max(&context.shard).is_some(),
             holds_bytes: true,
         }),
-        ApiKey::ShareFetch => Ok(Dispatch {
-            reply: share::fetch::fetch(context, replies, body)?,
-            is_exclusive: context.throttle.fetch_bytes_max(&context.shard).is_some(),
-            holds_bytes: true,
-        }),
+        ApiKey::ShareFetch => shared(share::fetch::fetch(context, replies, body)?),
         ApiKey::ShareAcknowledge => shared(share::fetch::acknowledge(context, replies, body)?),
         ApiKey::ShareGroupHeartbeat => shared(share::heartbeat::dispatch(
             context,

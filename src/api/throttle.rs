@@ -4,6 +4,9 @@
 //! A request that exceeds the quota is answered at once, with the throttle time. The connection is then muted for that time, so the quota
 //! also holds for a client that ignores the throttle time. Connections with the same quota entity share one rate tracker, called a *budget*.
 //! Its *debt* is the time until their combined rate is back within the quota. A connection's first produce or fetch waits out that debt.
+//!
+//! A member of a share group must acknowledge before its locks expire, however large the debt is. So
+//! its connection is muted only briefly, and its fetches get no records until the debt is paid.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -16,6 +19,7 @@ use corelog_base::model::Principal;
 use corelog_base::protocol::request::Request;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
+use corelog_io::net::Closer;
 use corelog_io::work_meter::{self, WorkMeter};
 use corelog_metadata::quota::{Budgets, Direction, QuotaKind};
 use corelog_shard::runtime::Shard;
@@ -28,7 +32,16 @@ const HOLD_MAX: Duration = Duration::from_secs(30);
 /// Otherwise a consumer could be muted until it times out.
 const FETCH_ROUND_MAX: Duration = Duration::from_secs(10);
 
-/// How often a muted connection checks whether its quota has changed or the broker is stopping.
+/// The fetch quota mutes a member of a share group for at most this part of its lock duration, and
+/// at most `SHORT_PAUSE_MAX`.
+const LOCK_PAUSE_DIVISOR: u32 = 10;
+
+/// A connection waits out a pause up to this length even if its client has closed it. After a
+/// produce request the limit is `HOLD_MAX`, because records with `acks=0` may still be unread.
+const SHORT_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How often a muted connection checks whether its quota has changed, its client has closed it, or
+/// the broker is stopping.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 const FETCH: QuotaKind = QuotaKind::Bytes(Direction::Fetch);
@@ -49,6 +62,9 @@ pub struct Throttle {
     /// Set if the latest request counts against a quota of request time.
     meter: RefCell<Option<WorkMeter>>,
     muted_until: Cell<Option<Monotonic>>,
+    connection: Option<Closer>,
+    has_produced: Cell<bool>,
+    is_abandoned: Cell<bool>,
 }
 
 impl Throttle {
@@ -59,11 +75,24 @@ impl Throttle {
             work_limits: ClientLimits::new([QuotaKind::RequestTime, QuotaKind::Mutations]),
             meter: RefCell::default(),
             muted_until: Cell::default(),
+            connection: None,
+            has_produced: Cell::new(false),
+            is_abandoned: Cell::new(false),
         }
     }
 
-    pub fn for_new_connection(&self) -> Self {
-        Self::new(self.budgets.clone())
+    pub fn for_new_connection(&self, connection: Closer) -> Self {
+        Self {
+            connection: Some(connection),
+            ..Self::new(self.budgets.clone())
+        }
+    }
+
+    /// Whether the client has closed the connection during a long pause. The connection must then
+    /// end without a further request, or it would count against the limits of all clients.
+    #[inline]
+    pub fn is_abandoned(&self) -> bool {
+        self.is_abandoned.get()
     }
 
     /// Completes when the connection may dispatch `request`. A produce request is also charged to the client's quota.
@@ -78,6 +107,9 @@ impl Throttle {
         is_crowded: bool,
     ) -> Result<(), QuotaExhausted> {
         let may_wait = !is_crowded || matches!(request.key, ApiKey::Fetch | ApiKey::ShareFetch);
+        if request.key == ApiKey::Produce {
+            self.has_produced.set(true);
+        }
         if may_wait {
             self.unmuted(shard, user).await;
         }
@@ -99,6 +131,12 @@ impl Throttle {
         } else {
             budget.debt(now)
         };
+        if request.key == ApiKey::ShareFetch {
+            self.with_limit(kind, |limit| {
+                limit.paid_at = limit.paid_at.max(now + earlier_debt)
+            });
+            return Ok(());
+        }
         if earlier_debt > HOLD_MAX {
             let debt = earlier_debt;
             return Err(QuotaExhausted { direction, debt });
@@ -139,6 +177,31 @@ impl Throttle {
         });
     }
 
+    /// Whether a share fetch may acquire records now.
+    pub fn has_paid_share_fetches(&self, shard: &Shard) -> bool {
+        let is_paid = |limit: &mut Limit| limit.paid_at <= shard.clock().monotonic();
+        self.with_limit(FETCH, is_paid).unwrap_or(true)
+    }
+
+    /// `lock_duration` is that of the member's group.
+    pub fn charge_share_fetch(
+        &self,
+        shard: &Shard,
+        size_bytes: usize,
+        lock_duration: impl FnOnce() -> Duration,
+    ) {
+        self.with_limit(FETCH, |limit| {
+            let now = shard.clock().monotonic();
+            let debt = limit.budget.charge(size_bytes, now);
+            if size_bytes > 0 && !debt.is_zero() {
+                shard.metrics().count(Counter::FetchThrottles, 1);
+                limit.paid_at = now + debt;
+            }
+            let pause_max = SHORT_PAUSE_MAX.min(lock_duration() / LOCK_PAUSE_DIVISOR);
+            self.mute(now, limit.paid_at.since(now).min(pause_max));
+        });
+    }
+
     /// The value for a response's `throttle_time_ms`.
     pub fn time_ms(&self, shard: &Shard) -> i32 {
         self.mute_for_work(shard);
@@ -154,12 +217,22 @@ impl Throttle {
         i32::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
     }
 
-    /// Completes when the throttle time has passed, the connection's quota has changed, or the broker is stopping.
+    /// Completes when the throttle time has passed, the connection's quota has changed, it is
+    /// abandoned, or the broker is stopping.
     pub async fn unmuted(&self, shard: &Shard, user: &Principal) {
         while let Some(until) = self.muted_until.get() {
             let left = until.since(shard.clock().monotonic());
             if left.is_zero() || shard.is_stopping() {
                 self.muted_until.set(None);
+                return;
+            }
+            let pause_max = if self.has_produced.get() {
+                HOLD_MAX
+            } else {
+                SHORT_PAUSE_MAX
+            };
+            if left > pause_max && self.connection.as_ref().is_some_and(Closer::has_ended) {
+                self.is_abandoned.set(true);
                 return;
             }
             executor::sleep(left.min(RECHECK_INTERVAL)).await;

@@ -284,7 +284,7 @@ impl State {
                 is_tailing: Rc::default(),
                 fetch_session: context.fetch_session.for_new_connection(),
                 gate: context.gate.for_new_connection(),
-                throttle: Rc::new(context.throttle.for_new_connection()),
+                throttle: Rc::new(context.throttle.for_new_connection(connection.closer())),
                 client_host: peer.ip().to_canonical(),
                 principal: Principal::anonymous(),
                 ..context.clone()

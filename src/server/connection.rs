@@ -172,6 +172,9 @@ async fn receive(
         presence
             .pause_request_timeout(context.shard.clock(), unmuted)
             .await;
+        if context.throttle.is_abandoned() {
+            return Ok(());
+        }
         let wanted_bytes = receiver.wanted_bytes();
         let frame_bytes = receiver.frame_bytes();
         let ready = async {
@@ -224,6 +227,9 @@ async fn receive(
                 presence
                     .pause_request_timeout(context.shard.clock(), admitted)
                     .await?;
+                if context.throttle.is_abandoned() {
+                    return Ok(());
+                }
             }
             let key = request.as_ref().ok().map(|request| request.key);
             let mut collection = None;

@@ -142,7 +142,7 @@ impl Exchange {
         id: RequestId,
     ) -> Result<Reply, response::ResponseError> {
         let Self {
-            session: (group, _),
+            session,
             mut results,
             acknowledged,
             asked,
@@ -153,18 +153,15 @@ impl Exchange {
             results.entry(partition).or_default().acknowledge_error =
                 outcome.and_then(Result::err).as_ref().map(failure_of);
         }
-        let rules = context
-            .config()
-            .share_groups
-            .rules(context.image().group_configs().get(group.as_str()));
-        encode(
-            context,
-            id,
-            None,
-            rules.lock_duration.as_millis() as i32,
-            results,
-        )
+        let lock_duration_ms = lock_duration(context, &session).as_millis() as i32;
+        encode(context, id, None, lock_duration_ms, results)
     }
+}
+
+pub fn lock_duration(context: &ApiContext, (group, _): &SessionKey) -> std::time::Duration {
+    let (config, image) = (context.config(), context.image());
+    let overrides = image.group_configs().get(group.as_str());
+    config.share_groups.rules(overrides).lock_duration
 }
 
 fn enter_session(

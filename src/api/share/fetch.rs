@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_lite::future;
 use kafka_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 
-use super::exchange::{Exchange, SessionRequest, refuse};
+use super::exchange::{Exchange, SessionRequest, lock_duration, refuse};
 use super::wait::{Limits, RecordWait};
 use super::{Failure, invalid};
 use crate::admin_context::AdminContext;
@@ -112,7 +112,8 @@ pub fn fetch(
         replies.long_polls_ended(),
     );
     Ok(Box::pin(async move {
-        if limits.record_count > 0 && !items.is_empty() {
+        let (shard, throttle) = (&context.shard, &context.throttle);
+        if limits.record_count > 0 && !items.is_empty() && throttle.has_paid_share_fetches(shard) {
             let wait = RecordWait {
                 context: &context,
                 holder,
@@ -138,7 +139,9 @@ pub fn fetch(
             .flat_map(|delivery| &delivery.pieces)
             .map(Bytes::len)
             .sum();
-        context.throttle.charge_fetch(&context.shard, sent_bytes);
+        throttle.charge_share_fetch(shard, sent_bytes, || {
+            lock_duration(&context, &exchange.session)
+        });
         held.settle(sent_bytes);
         let mut reply = exchange.respond(&context, id).await?;
         held.settle(reply.size_bytes() + reply.pieces.len() * PIECE_OVERHEAD_BYTES);

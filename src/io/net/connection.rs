@@ -378,6 +378,17 @@ impl Closer {
             })
     }
 
+    /// Whether no further bytes can arrive, even if some are still unread.
+    pub fn has_ended(&self) -> bool {
+        self.stream
+            .upgrade()
+            .is_none_or(|stream| match &stream.socket {
+                Socket::Real(tcp) => tcp.has_ended(),
+                #[cfg(feature = "simulation")]
+                Socket::Simulated(stream) => stream.has_ended(),
+            })
+    }
+
     pub fn close(&self) {
         if let Some(stream) = self.stream.upgrade() {
             stream.socket.shutdown(Shutdown::Both);

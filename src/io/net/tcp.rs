@@ -8,6 +8,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::task::{Context, Poll, ready};
 
 use futures_lite::FutureExt;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::driver::readiness::Readiness;
@@ -62,6 +63,11 @@ impl TcpStream {
 
     pub fn has_received(&self) -> bool {
         self.has_received.get()
+    }
+
+    pub fn has_ended(&self) -> bool {
+        let mut asked = [PollFd::new(&self.socket, PollFlags::RDHUP)];
+        poll(&mut asked, Some(&Timespec::default())).is_ok_and(|ready_count| ready_count > 0)
     }
 
     pub fn shutdown(&self, how: Shutdown) {

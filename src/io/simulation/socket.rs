@@ -103,6 +103,12 @@ impl SimulatedStream {
         Poll::Ready(Ok(len))
     }
 
+    pub fn has_ended(&self) -> bool {
+        let world = world();
+        let mut state = world.state.borrow_mut();
+        (self.end(&mut state)).is_none_or(|end| end.has_ended || end.is_reset)
+    }
+
     /// Shuts down the write side.
     pub fn finish(&self) {
         if let Some(world) = world_if_any()

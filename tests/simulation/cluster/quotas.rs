@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use corelog_io::clock::Clock;
+use corelog_io::executor::sleep;
 use corelog_metadata::quota::QuotaKind;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
@@ -24,6 +25,9 @@ const REQUEST_COUNT: usize = 6;
 
 /// The burst is 1.1 partitions, so one topic with two partitions uses it up for 9 s.
 const MUTATION_RATE: f64 = 0.1;
+
+/// A simulated broker admits 100 connections.
+const ABANDONED_COUNT: usize = 120;
 
 pub fn check(stage: &mut Stage) -> Option<()> {
     let at = (stage.rng).random_range(stage.first_broker..stage.machines.len());
@@ -101,10 +105,27 @@ async fn check_mutations(broker: SocketAddr) -> Result<(), String> {
         _ => {}
     }
     let retry = CreateTopicsRequest::default().with_topics(topics[1..].to_vec());
+    let is_locked_out = abandon_connections(broker, &retry).await;
     match client.ask(7, &retry).await {
+        Ok(_) if is_locked_out => Err("closed connections count while they are muted".into()),
         Ok(response) if response.topics[0].error_code == over_quota => {
             Err("the connection was not muted until its mutations were paid".into())
         }
         Ok(_) | Err(_) => Ok(()),
     }
+}
+
+/// Closes more muted connections than the broker admits. Returns whether it refused the last ones.
+async fn abandon_connections(broker: SocketAddr, refused: &CreateTopicsRequest) -> bool {
+    let mut failures_in_a_row = 0;
+    for _ in 0..ABANDONED_COUNT {
+        let mut client = Client::new(broker, QuotaKind::Mutations.key());
+        failures_in_a_row = match client.ask(7, refused).await {
+            Ok(_) => 0,
+            Err(_) => failures_in_a_row + 1,
+        };
+        let _unanswered = client.tell(7, refused).await;
+        sleep(Duration::from_millis(20)).await;
+    }
+    failures_in_a_row >= 10
 }

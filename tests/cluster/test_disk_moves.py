@@ -1,15 +1,18 @@
 """Moves between log directories under load and kills, and disks that go missing, on real brokers."""
 
+import os
 import random
 import shutil
+import signal
 import threading
 import time
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from harness.group_wire import Wire
 from harness.live_files import copy_if_present
 from harness.local_cluster import WAIT_S, run, until
-from harness.replicated import Replicated
+from harness.replicated import Replicated, batch
 from harness.schema_wire import SchemaWire, error_codes
 
 DISKS = ("a", "b", "c")
@@ -220,3 +223,23 @@ def test_moves_fail_no_request_of_a_producer_without_retries(start_cluster, fold
     assert producer.flush(WAIT_S) == 0
     assert not errors
     assert offsets == list(range(len(offsets)))
+
+
+@pytest.mark.long
+def test_a_move_waits_for_a_paused_follower_instead_of_failing_acks(start_cluster, folder):
+    cluster = start(start_cluster, folder, 3)
+    controller = cluster.await_whole()
+    leader, follower = (node for node in cluster.clients if node != controller)
+    topic = Replicated(cluster, "orders", replicas=(leader, follower, controller))
+    topic.confirm(leader, ["before"])
+    target = next(disk for disk in DISKS if disk not in disks_with(folder, leader, "orders-0"))
+    with Wire(cluster.clients[leader]) as wire:
+        cluster.freeze(follower)
+        try:
+            wire.send(*topic.produce_request(batch("pending")))
+            request_move(cluster, folder, leader, "orders", target)
+            time.sleep(5)
+        finally:
+            os.kill(cluster.pids[follower], signal.SIGCONT)
+        assert topic.produced(wire.receive()) == (0, 1)
+    until("the move ends", lambda: disks_with(folder, leader, "orders-0*") == [target])

@@ -164,7 +164,7 @@ impl Mover {
             drop(lock);
             if retry_pause == RETRY_PAUSE_MAX {
                 let (topic, partition) = (copy.partition.topic(), copy.partition.id().partition);
-                tracing::warn!(%topic, %partition, "a move between log directories cannot take its last step, which needs a synced log, and a new leader epoch for a leader; retrying");
+                tracing::warn!(%topic, %partition, "a move between log directories cannot take its last step, which needs a synced log, and for a leader followers that keep up and a new leader epoch; retrying");
             }
             executor::sleep(retry_pause).await;
             retry_pause = RETRY_PAUSE_MAX.min(2 * retry_pause);

@@ -21,9 +21,10 @@ use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
 use crate::partition_error::PartitionError;
 use crate::upkeep::remover::Remover;
-use crate::upkeep::{single_start, slow_removal};
+use crate::upkeep::slow_removal;
 use crate::write::intake::Intake;
 use corelog_base::metrics::Deletion;
+use corelog_controller::ControllerCommand;
 use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
@@ -33,10 +34,15 @@ use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
 use corelog_writer::log_dir::LogDir;
 
-/// How long a leader waits for its pending acks, which a new leader epoch would fail.
+/// How long a leader waits for its pending acks, which a new leader epoch would fail. After this
+/// time it postpones the switch.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 
-/// How long a leader waits for the new leader epoch. After this time it gives up the attempt.
+/// How long a leader waits for the controller's answer. It outlasts a failover of the controller,
+/// because an epoch that comes after the attempt fails the acks that are pending then.
+const ANSWER_WAIT_MAX: Duration = Duration::from_secs(6);
+
+/// How long a leader then waits for the new leader epoch. After this time it gives up the attempt.
 const EPOCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// How long producers' batches are held. If a slow disk makes the switch take longer, they get NOT_LEADER_OR_FOLLOWER until it ends.
@@ -96,21 +102,23 @@ impl Switcher {
             return true;
         }
         self.intake.hold(partition.id());
+        let is_drained = |partition: &HostedPartition| {
+            partition.is_drained() && !self.intake.has_unappended(partition)
+        };
         let drained = partition.until(|partition| {
-            let is_drained = partition.is_drained() && !self.intake.has_unappended(partition);
-            is_drained || self.new_epoch_request(partition).is_none()
+            is_drained(partition) || self.new_epoch_request(partition).is_none()
         });
         let _late = executor::timeout(DRAIN_MAX, drained).await;
-        let Some(request) = self.new_epoch_request(partition) else {
+        let request = self.new_epoch_request(partition);
+        let Some(request) = request.filter(|_| is_drained(partition)) else {
             return false;
         };
         partition.switch().drain(request.leader_epoch);
-        let new_epoch = async {
-            single_start::send(vec![request], &self.context).await;
-            partition
-                .until(|partition| partition.switch().is_suspended())
-                .await
-        };
+        let requests = vec![request];
+        let answer = (self.context.controller())
+            .ask(|reply| ControllerCommand::AlterPartitions { requests, reply });
+        let _late = executor::timeout(ANSWER_WAIT_MAX, answer).await;
+        let new_epoch = partition.until(|partition| partition.switch().is_suspended());
         let _late = executor::timeout(EPOCH_WAIT_MAX, new_epoch).await;
         partition.switch().is_suspended()
     }

@@ -56,6 +56,7 @@ class Device:
         self._cache_bytes = 0
         self._errors: dict[str, int] = {}
         self._bad_sectors: set[int] = set()
+        self._are_sectors_dead = False
         self._bytes_per_s = 0
         self._next_record_write = ""
         self._last_record_write: tuple[int, int] | None = None
@@ -79,6 +80,8 @@ class Device:
 
     def write(self, position: int, content: bytes) -> None:
         self._begin("write", len(content))
+        if self._are_sectors_dead and self._bad_sectors_in(position, len(content)):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
         if "record write" in self._errors and RECORD_MARK in content:
             self._begin("record write", 0)
         if self._next_record_write and RECORD_MARK in content:
@@ -126,6 +129,10 @@ class Device:
     def break_sectors(self, positions: list[int]) -> None:
         """A read that includes the sector at one of the positions fails, until that sector is written again."""
         self._bad_sectors.update(position // SECTOR_BYTES for position in positions)
+
+    def exhaust_spares(self) -> None:
+        """From now on a write that includes a bad sector fails too."""
+        self._are_sectors_dead = True
 
     def throttle(self, bytes_per_s: int) -> None:
         self._bytes_per_s = bytes_per_s

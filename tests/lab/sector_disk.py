@@ -40,6 +40,18 @@ class SectorDisk:
             self.command("break_sectors", [on_device(file, position) for position in positions])
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
+    def break_directory(self, path):
+        """Makes the entries of the directory unreadable. Nothing may use the file system, because a new mount empties its caches."""
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            position = on_device(descriptor, 0)
+        finally:
+            os.close(descriptor)
+        run(*AS_ROOT, "umount", self.path)
+        await_detached(self._device, self.path)
+        self.command("break_sectors", [position])
+        run(*AS_ROOT, "mount", "-t", "ext4", "-o", "loop,noatime", self._device, self.path)
+
     def close(self):
         run(*AS_ROOT, "umount", "--lazy", self.path)
         await_detached(self._device, self.path)
@@ -50,6 +62,6 @@ class SectorDisk:
 def on_device(file, position):
     request = bytearray(FIEMAP.pack(position, 1, FIEMAP_FLAG_SYNC, 0, 1, 0) + bytes(EXTENT.size))
     fcntl.ioctl(file, FS_IOC_FIEMAP, request)
-    assert FIEMAP.unpack_from(request)[3] == 1, f"{file.name} has no data at {position}"
+    assert FIEMAP.unpack_from(request)[3] == 1, f"{file} has no data at {position}"
     logical, physical, _ = EXTENT.unpack_from(request, FIEMAP.size)
     return physical + position - logical

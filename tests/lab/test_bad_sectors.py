@@ -455,3 +455,29 @@ def test_a_log_whose_only_segment_is_replaced_by_an_empty_file_assigns_no_offset
     rig.start()
     rig.cli.run("cluster health --wait")
     assert small.produce(1, batch("next")) == (0, 3)
+
+
+@pytest.mark.long
+def test_an_unreadable_directory_closes_only_its_partition_until_the_disk_reads_it(start_rig):
+    rig = start_rig()
+    rig.cluster.script("stop", 1)
+    rig.disk.break_directory(rig.directory)
+    rig.start()
+    [replica] = rig.health()["problems"][0]["replicas"]
+    assert (replica["topic"], replica["reason"]) == (TOPIC, "not_open") and "unreadable" in replica["detail"]
+    rig.other.confirm(1, ["written"])
+    rig.disk.command("repair")
+    rig.expect_all_but(set())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("index", "suffix"), [(0, ".index"), (1, ".timeindex"), (-1, ".index")])
+def test_an_index_that_can_be_neither_read_nor_rewritten_gets_a_new_file(start_rig, index, suffix):
+    rig = start_rig()
+    rig.cluster.script("stop", 1)
+    path = rig.segment(index, suffix)
+    rig.disk.break_sectors(path, 0, path.stat().st_size - 1)
+    rig.disk.command("exhaust_spares")
+    rig.start()
+    assert rig.read() == (set(range(RECORDS)), 0)
+    assert rig.cluster.of_shards(1, "log_directories_offline") == 0

@@ -20,7 +20,7 @@ use crate::lifecycle::losses::{self, Findings};
 use crate::lifecycle::replica_config::{is_copying_mirror, log_settings, new_replica};
 use crate::lifecycle::unbounded_losses;
 use crate::log_dirs::Placing;
-use corelog_base::config::{BrokerConfig, ConfigError, TopicConfig};
+use corelog_base::config::{BrokerConfig, TopicConfig};
 
 use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
@@ -32,7 +32,7 @@ use corelog_metadata::{MetadataImage, Partition, Topic};
 use corelog_partition::recovery::{bounds, standing};
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
-use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
+use corelog_storage::directory::partition_directory::{Expected, PartitionDirectory};
 use corelog_storage::recovery::long_scans::{self, LongScans};
 use corelog_storage::recovery::reopen::ClosedLog;
 use corelog_storage::scrub_files;
@@ -42,7 +42,7 @@ use corelog_storage::local_start::cover_lost_prefix;
 use corelog_storage::log::Log;
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
-    Crash, FoundLog, LostEntries, Recovered, RecoveryError, Repair, recover_with,
+    Crash, FoundLog, LostEntries, Recovered, Repair, recover_with,
 };
 use corelog_storage::recovery::rules::RecoveryRules;
 use corelog_storage::segment::active_segment::read_tail_page;
@@ -52,8 +52,10 @@ use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_writer::PartitionSetup;
 use corelog_writer::log_dir::LogDir;
 
+mod error;
 mod together;
 
+pub use error::OpenError;
 pub use together::{log_lost_replicas, replay_journal, sync_opened};
 
 /// A partition in the metadata image that this broker does not host yet.
@@ -114,68 +116,6 @@ pub struct RecoveredPartition {
     tail_page: Box<[u8]>,
     /// Whether the directory may be unsynced: this process has just created it, or an earlier process was killed after creating it.
     may_be_new: bool,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    #[error(transparent)]
-    Claim(#[from] ClaimError),
-    #[error(transparent)]
-    Recovery(#[from] RecoveryError),
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("invalid topic config: {0}")]
-    Settings(#[from] ConfigError),
-    #[error("{} is missing its first segments, starting at offset {from}", path.display())]
-    LacksStart { path: PathBuf, from: Offset },
-    /// The new replica's directory is created only once the removed replica's journal (write-ahead log) entries are excluded from replay.
-    /// Otherwise crash recovery would replay them into the new replica. The same holds for the
-    /// removed replica's synced end.
-    #[error("the journal may hold entries of a removed replica of the partition")]
-    StaleJournal,
-}
-
-impl OpenError {
-    pub(super) fn file_error(&self) -> Option<&FileError> {
-        match self {
-            Self::Claim(ClaimError::File(error))
-            | Self::Recovery(RecoveryError::File(error))
-            | Self::File(error) => Some(error),
-            _ => None,
-        }
-    }
-
-    /// Whether a retry may succeed without repair, because the cause is a full disk or another exhausted resource.
-    pub fn is_shortage(&self) -> bool {
-        self.file_error()
-            .is_some_and(|error| error.shortage().is_some())
-    }
-
-    /// Whether startup may continue without this partition: the cause is a resource shortage, a foreign directory, a long recovery
-    /// or a file with too many bad sectors.
-    pub fn allows_startup(&self) -> bool {
-        self.is_shortage()
-            || is_postponed(self)
-            || self.file_error().is_some_and(bad_sectors::is_beyond_limit)
-            || matches!(self, Self::Claim(ClaimError::Foreign(_)))
-    }
-
-    /// Whether the replica counts as lost: its journal entries are dropped, and it opens only once the controller cannot elect it any more.
-    /// Except for `StaleJournal`, these errors mean that the replica lacks records that the controller assumes it has.
-    pub fn is_loss(&self) -> bool {
-        matches!(
-            self,
-            Self::Claim(ClaimError::Gone(_))
-                | Self::Recovery(RecoveryError::LacksSynced { .. })
-                | Self::LacksStart { .. }
-                | Self::StaleJournal
-        )
-    }
-
-    /// Whether the disk can no longer be trusted.
-    pub fn is_disk_failure(&self) -> bool {
-        self.file_error().is_some_and(FileError::is_disk_failure)
-    }
 }
 
 impl PartitionToOpen {
@@ -330,6 +270,17 @@ impl PartitionToOpen {
     /// Creates or verifies the partition's directory, and recovers its log. Directories that were renamed to free the name are added to
     /// `displaced`. Does blocking I/O, and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
     pub fn open(
+        &self,
+        log_dir: &LogDir,
+        config: TopicConfig,
+        now_ns: u64,
+        displaced: &mut Vec<PathBuf>,
+    ) -> Result<RecoveredPartition, OpenError> {
+        self.recover(log_dir, config, now_ns, displaced)
+            .map_err(|error| error.confined_to(self.directory(log_dir).path()))
+    }
+
+    fn recover(
         &self,
         log_dir: &LogDir,
         config: TopicConfig,
@@ -521,7 +472,8 @@ impl RecoveredPartition {
     /// Raises the high watermark to the value in `high-watermarks.checkpoint`, as far as the recovered log matches that entry. Does blocking I/O.
     pub fn restore_high_watermark(&mut self, log_dir: &LogDir) -> Result<(), FileError> {
         if let Some(stored) = log_dir.high_watermarks().get(self.partition)
-            && let Some(mark) = stored.locate(&self.directory, &self.recovered)?
+            && let Some(mark) = (stored.locate(&self.directory, &self.recovered))
+                .map_err(|error| bad_sectors::confine(error, &self.directory))?
         {
             self.high_watermark = mark;
         }

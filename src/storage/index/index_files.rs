@@ -3,8 +3,8 @@ use std::path::Path;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
-use corelog_io::bad_sectors;
 use corelog_io::fs::File;
+use corelog_io::{atomic_file, bad_sectors};
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::offset_index::{IndexDamage, OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, SegmentEnd};
@@ -345,7 +345,17 @@ fn last_entry<const ENTRY_BYTES: usize>(
     Ok(Ok(entry))
 }
 
+/// A disk may fail to rewrite a bad sector. A new file then gets other sectors.
 fn write_end(path: &Path, at: u64, bytes: &[u8]) -> Result<(), FileError> {
+    match write_end_in_place(path, at, bytes) {
+        Err(error) if at == 0 && error.is_device_error() && bad_sectors::is_unreadable(path) => {
+            atomic_file::replace(path, bytes).map_err(|_| error)
+        }
+        written => written,
+    }
+}
+
+fn write_end_in_place(path: &Path, at: u64, bytes: &[u8]) -> Result<(), FileError> {
     let mut options = File::options();
     options.create(true).write(true);
     let file = fault_point::growth(|| bad_sectors::open_with(&options, path))

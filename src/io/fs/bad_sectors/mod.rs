@@ -6,6 +6,7 @@
 //! | a retry succeeds | The stored bytes |
 //! | the same page keeps failing, while the disk reads other data | Each bad sector reads as [`MARK`]. |
 //! | the same, beyond [`BAD_BYTES_MAX`] of one file | An error for which [`is_beyond_limit`] holds |
+//! | the sector holds a directory or an inode | After [`confine`], such an error too |
 //! | the disk reads no other data either | The device error: the disk has failed |
 //!
 //! A write or a change of length fails too if it has an edge inside a page with a bad sector,
@@ -25,7 +26,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::{File, OpenOptions};
-use crate::file_error::FileError;
+use crate::file_error::{FileError, SYNC_DIRECTORY, SYNC_FILE_SYSTEM, SYNC_LOG};
 use crate::os_error::OsErrorKind;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
@@ -48,6 +49,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 const REWRITE_RETRY_COUNT: usize = 5;
 const REWRITE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// How much of a file [`confine`] reads. That covers every file but a segment.
+const CHECKED_BYTES_MAX: u64 = 16 << 20;
+
 /// The most sectors that [`found`] lists.
 const FOUND_MAX: usize = 4096;
 
@@ -61,6 +65,8 @@ enum BeyondLimit {
     Bytes,
     #[error("every page of the file is unreadable")]
     EveryPage,
+    #[error("{0}; it stays unreadable, while the disk reads other files")]
+    Confined(io::Error),
 }
 
 /// Opens an existing file for reading.
@@ -106,6 +112,34 @@ pub fn is_in_last_page(path: &Path, end: FilePosition) -> Result<bool, FileError
 pub fn is_beyond_limit(error: &FileError) -> bool {
     let cause = error.source.get_ref();
     cause.is_some_and(|cause| cause.is::<BeyondLimit>())
+}
+
+/// Makes [`is_beyond_limit`] hold for a device error in `directory`, if that directory or the failed
+/// file is still unreadable while the disk reads other data. A failed sync that may not be repeated
+/// stays a failure of the disk.
+pub fn confine(mut error: FileError, directory: &Path) -> FileError {
+    if error.path.starts_with(directory)
+        && is_device_error(&error.source)
+        && ![SYNC_DIRECTORY, SYNC_FILE_SYSTEM, SYNC_LOG].contains(&error.operation)
+        && (is_unreadable(directory) || is_unreadable(&error.path))
+        && reads_other_data(directory, 0)
+    {
+        error.source = io::Error::other(BeyondLimit::Confined(error.source));
+    }
+    error
+}
+
+/// Whether listing a directory, or reading a file past the page cache, fails with a device error.
+pub fn is_unreadable(path: &Path) -> bool {
+    let read = || {
+        if super::metadata(path)?.is_dir() {
+            return super::read_dir(path)?.try_for_each(|entry| entry.map(drop));
+        }
+        let (file, mut page) = (Uncached::open(path)?, Page::new());
+        let mut starts = (0..file.size_bytes().min(CHECKED_BYTES_MAX)).step_by(PAGE_BYTES);
+        starts.try_for_each(|start| file.read(&mut page.0, start))
+    };
+    read().is_err_and(|error| is_device_error(&error))
 }
 
 /// Fails with an error for which [`is_beyond_limit`] holds if the file has data in several pages,

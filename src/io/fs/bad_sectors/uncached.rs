@@ -77,7 +77,9 @@ pub fn reads_other_data(path: &Path, failed: u64) -> bool {
 
 /// Some files of `directory` that have content, and are on the same disk as `path`.
 fn files_beside(directory: &Path, path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let device = fs::metadata(path).map(|metadata| metadata.device()).ok();
+    // The inode of `path` may be the unreadable part.
+    let known = path.ancestors().find_map(|path| fs::metadata(path).ok());
+    let device = known.map(|metadata| metadata.device());
     let entries = fs::read_dir(Path::new(".").join(directory));
     let paths = (entries.into_iter().flatten().flatten()).map(|entry| entry.path());
     let has_content = move |other: &PathBuf| {

@@ -117,7 +117,7 @@ pub(super) fn check_format(
         &format!(
             "{name}={version} pins message format {format}, but Corelog has only v2: `corelog mirror` stops at older records, and clients before Kafka 0.11 fail"
         ),
-        "upgrade such clients, remove the config in Kafka, and wait until retention has deleted the older records; or copy them with MirrorMaker",
+        "upgrade such clients, remove the config in Kafka, and wait until retention has deleted the older records (in a compacted topic, produce their keys again); or copy them with MirrorMaker",
     );
     true
 }

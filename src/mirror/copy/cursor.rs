@@ -13,6 +13,7 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 
 use corelog_base::model::{LeaderEpoch, Marker, Offset, TimestampMs};
@@ -75,6 +76,9 @@ pub(super) struct Cursor {
     placed_end: Offset,
     stalled_since: Option<Instant>,
     tombstones: TombstoneClock,
+    /// An epoch from the source's metadata that its leader has refused as too old. Before Kafka 2.4
+    /// the metadata keeps such an epoch until a reassignment ends (KAFKA-9212).
+    fenced_epoch: Option<LeaderEpoch>,
 }
 
 impl Cursor {
@@ -96,6 +100,7 @@ impl Cursor {
             placed_end: Offset::ZERO,
             stalled_since: None,
             tombstones: TombstoneClock::default(),
+            fenced_epoch: None,
         }
     }
 
@@ -249,7 +254,9 @@ impl Cursor {
         Some(Position {
             offset,
             last_epoch: self.epoch,
-            current_epoch: self.task.source.epoch,
+            current_epoch: Some(self.task.source.epoch)
+                .filter(|epoch| self.fenced_epoch != Some(*epoch))
+                .unwrap_or(LeaderEpoch::UNKNOWN),
         })
     }
 
@@ -280,6 +287,9 @@ impl Cursor {
         {
             self.phase = Phase::OutOfRange;
             return Ok(None);
+        }
+        if part.error_code == ResponseError::FencedLeaderEpoch.code() {
+            self.fenced_epoch = Some(self.task.source.epoch);
         }
         Failure::check(part.error_code, None).map_err(|failure| Problem::at_source(&failure))?;
         self.source_start = Offset(part.log_start_offset.max(0));
@@ -348,9 +358,16 @@ impl Cursor {
             StitchError::Header(HeaderError::Magic {
                 magic: magic @ (0 | 1),
             }) => {
+                // Kafka refuses DeleteRecords for a compacted topic, whose old records are its state.
+                let removal = match self.task.topic.tombstone_retention_ms {
+                    Some(_) => {
+                        "produce their keys again in v2 and let the source compact them away"
+                    }
+                    None => "delete them on the source",
+                };
                 let message = format!(
                     "the records at offset {end} have message format v{magic}, and Corelog stores \
-                     only v2; delete them on the source, or copy the topic with MirrorMaker"
+                     only v2; {removal}, or copy the topic with MirrorMaker"
                 );
                 Problem::new(ProblemKind::OldFormat, message)
             }

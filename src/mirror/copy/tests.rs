@@ -171,6 +171,8 @@ fn an_old_format_stops_the_partition_after_the_batches_before_it() {
     );
     assert!(cursor.receive(&part(&[old], 0, 12), START).is_none());
     assert_eq!(problem(&cursor), Some(ProblemKind::OldFormat));
+    let remedy = lock(&cursor.task().report).problem.clone().unwrap().message;
+    assert!(remedy.contains("produce their keys again") && !remedy.contains("delete"));
 }
 
 #[test]
@@ -403,4 +405,35 @@ fn an_empty_copy_is_fetched_before_the_planner_must_check_it_again() {
     cursor.place(Offset(10)..Offset(10), None);
     cursor.compare_again();
     assert!(cursor.position().is_some());
+}
+
+#[test]
+fn an_epoch_that_the_leader_has_fenced_is_not_sent_again() {
+    const FENCED_LEADER_EPOCH: i16 = 74;
+    let mut cursor = caught_up();
+    assert_eq!(cursor.position().unwrap().current_epoch, LeaderEpoch(3));
+    cursor.receive(
+        &part(&[], 0, 10).with_error_code(FENCED_LEADER_EPOCH),
+        START,
+    );
+    place(&mut cursor);
+    let position = cursor.position().unwrap();
+    // The last batch is compared again, because the new leader may have another log.
+    assert_eq!(position.offset, Offset(9));
+    assert_eq!(position.current_epoch, LeaderEpoch::UNKNOWN);
+
+    let old = cursor.task();
+    let newer = Task {
+        name: old.name.clone(),
+        topic: old.topic.clone(),
+        source: Leader {
+            address: None,
+            epoch: LeaderEpoch(5),
+        },
+        target: old.target.clone(),
+        report: old.report.clone(),
+    };
+    cursor.update(newer);
+    place(&mut cursor);
+    assert_eq!(cursor.position().unwrap().current_epoch, LeaderEpoch(5));
 }

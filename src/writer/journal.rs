@@ -11,6 +11,7 @@ use crate::error::WriteError;
 use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
 use crate::queue::WriteQueue;
+use crate::ring_space::RingSpace;
 use crate::zero_fill::ZeroFill;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
@@ -60,6 +61,7 @@ pub struct Journal {
     queue: Rc<WriteQueue>,
     file: LogFile,
     ring: RefCell<Ring>,
+    space: RefCell<RingSpace>,
     summaries: RefCell<RecentSummaries>,
     zero_fill: RefCell<ZeroFill>,
     in_use: Cell<Option<JournalInUse>>,
@@ -78,6 +80,7 @@ impl Journal {
             context: context.clone(),
             queue: queue.clone(),
             file: open.file,
+            space: RefCell::new(RingSpace::of_prepared(&open.prepared.ring)),
             ring: RefCell::new(open.prepared.ring),
             summaries: RefCell::default(),
             zero_fill: RefCell::default(),
@@ -106,8 +109,10 @@ impl Journal {
     }
 
     fn has_room(&self) -> bool {
-        let in_flight = self.in_flight.borrow();
-        self.ring.borrow().has_room() && in_flight.iter().all(|block| !block.has_zeros)
+        let (ring, in_flight) = (self.ring.borrow(), self.in_flight.borrow());
+        ring.has_room()
+            && self.space.borrow().covers_next_block(&ring)
+            && in_flight.iter().all(|block| !block.has_zeros)
     }
 
     /// The maximum size of the next journal block. It leaves space for what `submit` adds: a summary that lists the previous block's batches.
@@ -142,7 +147,7 @@ impl Journal {
         }
         let chunk = block.encode(head, self.context.pool());
         let positions = position.0..position.0 + chunk.padded_len() as u64;
-        let file_bytes = self.ring.borrow().size_bytes();
+        let file_bytes = self.space.borrow().allocated_end();
         let zero_bytes = self
             .zero_fill
             .borrow_mut()
@@ -168,6 +173,25 @@ impl Journal {
             if written.is_ok() && !Planted::AckBeforeWrite.is_here() {
                 journal.on_written(head.sequence);
             }
+        })
+        .detach();
+        self.allocate_ahead();
+    }
+
+    fn allocate_ahead(self: &Rc<Self>) {
+        let Some(range) = (self.space.borrow_mut()).begin_allocation(&self.ring.borrow()) else {
+            return;
+        };
+        let journal = self.clone();
+        executor::spawn_local(async move {
+            let new_end = match journal.file.allocate(range.clone()).await {
+                Ok(()) => Some(range.end),
+                Err(error) if error.shortage().is_some() => None,
+                Err(error) => return drop(journal.fail(&error)),
+            };
+            (journal.space.borrow_mut()).end_allocation(new_end, &mut journal.ring.borrow_mut());
+            journal.queue.wake();
+            journal.changes.notify();
         })
         .detach();
     }
@@ -330,7 +354,7 @@ impl Journal {
                     self.context.metrics().count(Counter::ShortageRetries, 1);
                     executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
                 }
-                // The journal file is preallocated, so a lack of space is a fault of the file system.
+                // The block's space is allocated, so a lack of space is a fault of the file system.
                 Some(Shortage::Space) | None => return Err(self.fail(&error)),
             }
         }

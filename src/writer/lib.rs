@@ -56,6 +56,7 @@ mod queue;
 mod reclaimer;
 mod removals;
 mod replica;
+mod ring_space;
 mod route;
 mod schedule;
 mod sealer;

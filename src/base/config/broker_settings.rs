@@ -296,7 +296,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::long("log.journal.bytes", "").unset().at_least(0).bytes().doc(
         "The size of each shard's journal, in which the small batches of all partitions share one disk write. Below 262144 the broker runs \
-         without a journal. Unset: 1 GiB, but at most 2 % of the free space for all shards together. Kafka has no such config.",
+         without a journal. Unset: 1 GiB, but at most 2 % of the free space for all shards together. The file is sparse, and takes \
+         its space as it is first written. Kafka has no such config.",
     ),
     Setting::int("log.journal.syncfs.partitions", "256").at_least(1).doc(
         "If freeing journal space requires syncing at least this many partitions, the shard syncs the whole file system once instead. \

@@ -183,6 +183,8 @@ pub struct Ring {
     head: RingPlace,
     buffered_below: BlockSequence,
     block_bytes_max: usize,
+    /// The ring counts as full until its tail has passed this many bytes.
+    full_until_bytes: u64,
 }
 
 /// The size of the largest block that `ring` can take now.
@@ -213,6 +215,7 @@ impl Ring {
             head: RingPlace::default(),
             buffered_below: BlockSequence::default(),
             block_bytes_max: block_bytes_max(size_bytes, BLOCKS_MIN),
+            full_until_bytes: 0,
         }
     }
 
@@ -236,6 +239,9 @@ impl Ring {
     }
 
     pub fn used_bytes(&self) -> u64 {
+        if self.header.tail.passed_bytes < self.full_until_bytes {
+            return self.header.capacity_bytes();
+        }
         self.head.passed_bytes - self.header.tail.passed_bytes
     }
 
@@ -317,6 +323,15 @@ impl Ring {
         self.head.passed_bytes += skipped_bytes;
         self.assert_invariants();
         Some(skipped_bytes)
+    }
+
+    /// Gives up the rest of this lap. The ring is full until a header has its tail at the start of
+    /// the next one, because replay does not search across a long gap.
+    pub fn end_lap(&mut self) {
+        let capacity_bytes = self.header.capacity_bytes();
+        self.head.passed_bytes = self.head.passed_bytes.next_multiple_of(capacity_bytes);
+        self.full_until_bytes = self.head.passed_bytes;
+        self.assert_invariants();
     }
 
     fn place_for(&self, padded_bytes: u64) -> RingPlace {

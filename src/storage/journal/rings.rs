@@ -1,5 +1,6 @@
 //! Prepares the ring files (each shard's circular write-ahead log) at start, and marks the journal as empty at a clean stop. A ring file is
-//! kept between starts: once all of it has been written once, further writes change no file system metadata.
+//! kept between starts: once all of it has been written once, further writes change no file system metadata. A new file
+//! is sparse, and its writer allocates the space as the first lap advances.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,11 +17,14 @@ use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::{atomic_file, dir, fault_point, page_cache, random};
 
-/// The upper bound on a ring file's default size. It is enough for thousands of partitions, because the file cannot grow while the broker runs.
+/// The upper bound on a ring file's default size. It is enough for thousands of partitions, because the size cannot change while the broker runs.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// By default, all journal ring files together take at most `1 / FREE_SPACE_DIVISOR` of the free disk space.
 const FREE_SPACE_DIVISOR: u64 = 50;
+
+/// How much of a ring file has its disk space at a start.
+pub const FIRST_ALLOCATION_BYTES: u64 = 2 * 1024 * 1024;
 
 pub fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
     data.join(RINGS_DIRECTORY).join(format!("{shard}.ring"))
@@ -115,7 +119,10 @@ fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
     if file.metadata()?.size_bytes() > ring.size_bytes() {
         file.set_len(ring.size_bytes())?;
     }
-    fault_point::growth(|| file.allocate(ring.size_bytes()))?;
+    fault_point::growth(|| file.allocate(ring.size_bytes().min(FIRST_ALLOCATION_BYTES)))?;
+    if ring.size_bytes() > FIRST_ALLOCATION_BYTES {
+        fault_point::growth(|| file.set_len(ring.size_bytes()))?;
+    }
     fault_point::write_all_at(&file, &ring.first_header(), 0)?;
     fault_point::change(|| file.sync_all())
 }

@@ -34,6 +34,7 @@ use super::series::Series;
 use super::shard_series::ShardView;
 use super::tls_metrics::TlsCollector;
 use super::viewer::Viewer;
+use corelog_base::config::RecordViewers;
 use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig, HostPort};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_controller::ClusterWatch;
@@ -129,7 +130,7 @@ impl AdminServer {
                 "SECURITY: the admin listener on {bound} is exposed {exposure}; set admin.security.protocol=SASL_SSL, \
                  or bind admin.listener to 127.0.0.1"
             );
-            if config.are_admin_records_visible() {
+            if config.record_viewers() == RecordViewers::All {
                 tracing::warn!(
                     "SECURITY: with admin.records.visible=true, that listener also exposes the contents of records"
                 );

@@ -135,6 +135,7 @@ pub struct Broker {
     readiness: Arc<Readiness>,
     node: Node,
     admin_address: SocketAddr,
+    registry_address: Option<SocketAddr>,
     /// The parts of the running broker that the `wait` method needs. Its first call takes them and leaves `None`.
     running: Mutex<Option<Running>>,
     shard_count: usize,
@@ -278,6 +279,7 @@ impl Broker {
             readiness,
             node,
             admin_address,
+            registry_address: registry.as_ref().map(RegistryServer::address),
             running: Mutex::new(Some(Running {
                 admin,
                 registry,
@@ -302,6 +304,10 @@ impl Broker {
     /// The address of the metrics and health listener. A configured port 0 is replaced by the bound port.
     pub fn admin_address(&self) -> SocketAddr {
         self.admin_address
+    }
+
+    pub fn registry_address(&self) -> Option<SocketAddr> {
+        self.registry_address
     }
 
     pub fn shard_count(&self) -> usize {

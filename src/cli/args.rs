@@ -218,6 +218,9 @@ pub(super) struct BrokerArguments {
     /// The same as --log-format json.
     #[arg(long, conflicts_with = "log_format")]
     json: bool,
+    /// Once the broker is ready, print its bound addresses on stdout, as one line of JSON. Port 0 in a listener picks a free port.
+    #[arg(long)]
+    pub(super) print_addresses: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -220,10 +220,12 @@ fn text(described: DescribedCluster) -> String {
             true => "voter",
             false => "observer",
         };
-        let state = node
-            .client
-            .as_ref()
-            .map(|_| if node.fenced { "fenced" } else { "serving" });
+        let state = node.client.as_ref().map(|_| match controller {
+            _ if node.fenced => "fenced",
+            Some(_) => "serving",
+            // Only a controller fences a dead broker.
+            None => "unknown",
+        });
         let cells = [
             Some(node.id.to_string()),
             Some(quorum_role.into()),

@@ -319,9 +319,19 @@ impl Report {
         state: &ClusterState,
         arguments: &HealthArguments,
     ) {
-        if let (Self::Health(report), Some(_)) = (self, state.controller) {
+        let Self::Health(report) = self else {
+            return;
+        };
+        if state.controller.is_some() {
             add_damage(report, cluster, state, arguments);
             add_store_faults(report, cluster, arguments);
+        } else if let (Ok(brokers), Ok(security)) =
+            (cluster.brokers(), arguments.cluster.security())
+        {
+            // Only a controller fences a dead broker, so the metadata cannot tell which are left.
+            let answers = ask_for_damage(&brokers, *cluster.options(), &security);
+            let answered_count = answers.iter().flatten().count();
+            report.serving_broker_count = report.serving_broker_count.min(answered_count);
         }
     }
 

@@ -1,5 +1,6 @@
 //! `corelog broker`: loads the configs, runs preflight, and runs the broker until it stops.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -54,6 +55,8 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         .admin_security()
         .is_ok_and(|admin| admin.tls.is_some());
     let scheme = if has_tls { "https" } else { "http" };
+    let listeners = config.listeners.iter();
+    let listener_names: Vec<_> = listeners.map(|listener| listener.name.clone()).collect();
     let broker = Broker::start(config, &RecoveryBar::default())?;
     let broker = started.get_or_init(|| broker);
     broker.show_ready();
@@ -71,10 +74,28 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         "ready: {serves}, console on {scheme}://{}/",
         broker.admin_address(),
     );
+    if arguments.print_addresses
+        && let Err(error) = super::print(&addresses_line(broker, listener_names, scheme))
+    {
+        tracing::warn!(%error, "cannot print the addresses");
+    }
     broker.wait()?;
     logging::report_suppressed();
     tracing::info!("stopped cleanly");
     Ok(Outcome::Done)
+}
+
+/// `bootstrap` is the first client listener, and `null` on a node that is only a controller.
+fn addresses_line(broker: &Broker, listener_names: Vec<String>, scheme: &str) -> String {
+    let listeners = listener_names.into_iter().zip(broker.addresses());
+    let addresses = serde_json::json!({
+        "bootstrap": broker.addresses().first(),
+        "listeners": BTreeMap::from_iter(listeners),
+        "admin": broker.admin_address(),
+        "console": format!("{scheme}://{}/", broker.admin_address()),
+        "schema_registry": broker.registry_address(),
+    });
+    addresses.to_string()
 }
 
 pub(super) fn load(

@@ -8,6 +8,9 @@ use jiff::{SpanRelativeTo, Timestamp};
 
 use corelog_base::model::TimestampMs;
 
+/// The digits of the seconds since 1970, from 2001 to 2286.
+const SECONDS_DIGITS: usize = 10;
+
 /// Parses a duration such as `500ms`, `10s`, `1m30s`, `2h` or `7d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let span: jiff::Span = text
@@ -33,15 +36,21 @@ pub fn now() -> TimestampMs {
 }
 
 /// Parses a point in time: ISO 8601 (UTC if no zone is given), milliseconds since 1970, or an age such as `2h`.
+/// Ten digits are seconds, as `date +%s` prints them: as milliseconds they would lie in 1970.
 pub fn parse_time(text: &str) -> Result<TimestampMs, String> {
     parse_time_at(text, Timestamp::now())
 }
 
 fn parse_time_at(text: &str, now: Timestamp) -> Result<TimestampMs, String> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        let unit_ms = if text.len() == SECONDS_DIGITS {
+            1_000
+        } else {
+            1
+        };
         return text
             .parse()
-            .map(TimestampMs)
+            .map(|number: i64| TimestampMs(number * unit_ms))
             .map_err(|_| "the number of milliseconds is too large".to_owned());
     }
     if let Ok(moment) = text.parse::<Timestamp>() {
@@ -76,6 +85,8 @@ mod tests {
         assert_eq!(at("2001-09-09T01:46:40.25"), Ok(1_000_000_000_250));
         assert_eq!(at("2001-09-09"), Ok(999_993_600_000));
         assert_eq!(at("123"), Ok(123));
+        assert_eq!(at("1000000000"), Ok(1_000_000_000_000));
+        assert_eq!(at("1000000000000"), Ok(1_000_000_000_000));
         assert_eq!(at("1h30m"), Ok(1_000_000_000_000 - 90 * 60_000));
         assert_eq!(at("2d"), Ok(1_000_000_000_000 - 2 * 86_400_000));
         for wrong in ["", "yesterday", "-1h", "99999999999999999999", "2026-13-01"] {

@@ -52,8 +52,7 @@ pub(super) struct Console {
     node: Node,
     history: Mutex<History>,
     surveys: Surveys,
-    /// `None` unless the config lets the console show records.
-    records: Option<Records>,
+    records: Records,
     worker: Worker,
     /// Limits concurrent console requests, each of which holds its connection while it waits for other brokers or for the worker thread.
     /// Half of the listener's connections stay free for `/healthz`, `/readyz` and `/metrics`.
@@ -65,7 +64,7 @@ impl Console {
         Ok(Arc::new(Self {
             history: Mutex::default(),
             surveys: Surveys::new(&node.config),
-            records: Records::if_visible(&node.config, node.registry.clone()),
+            records: Records::new(&node.config, node.registry.clone()),
             worker: Worker::start("console")?,
             requests: Semaphore::new(connections_max.div_ceil(2)),
             node,

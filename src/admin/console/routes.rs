@@ -185,11 +185,12 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
 /// Serves a topic's records. The brokers see only the console's own client, so this is the only check of the viewer's Read permission.
 async fn browse(context: &Context, format: Format, name: &str) -> Result<Response, PageError> {
     let topic = context.topic(name)?;
-    let Some(reader) = &context.console.records else {
+    let reader = &context.console.records;
+    if !reader.are_visible_to(&context.viewer) {
         return Err(PageError::forbidden(&format!(
             "Records are user data, so they are hidden. Start this node with {VISIBLE_CONFIG}=true to show them."
         )));
-    };
+    }
     context.require(Operation::Read, Resource::Topic(name))?;
     let selection = Selection::parse(&context.query, topic.partition_count())?;
     let read = reader

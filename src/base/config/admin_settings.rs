@@ -32,9 +32,9 @@ pub(super) const ADMIN_SETTINGS: &[Setting] = &[
         "The listener whose certificate, users and listener.name overrides the admin listener uses. If empty, the most secure client \
          listener, or ADMIN if admin.security.protocol or a listener.name.admin override is set. Kafka has no such config.",
     ),
-    Setting::boolean("admin.records.visible", "false").doc(
+    Setting::boolean("admin.records.visible", "").unset().doc(
         "Whether this node's console shows the keys, values and headers of records. With ACLs, a user also needs Read on the topic. \
-         Kafka has no such config.",
+         Unset: to signed-in users, and on a loopback admin.listener to everybody unless clients must log in. Kafka has no such config.",
     ),
     Setting::string(PROTOCOL, "").check(Check::Form(check_optional_protocol)).doc(
         "Security of the admin listener. SSL and SASL_SSL serve HTTPS. SASL_SSL and SASL_PLAINTEXT require HTTP Basic or Bearer \
@@ -60,6 +60,14 @@ const CLIENT_TLS_CONFIGS: [&str; 11] = [
     "ssl.truststore.location",
     "ssl.truststore.password",
 ];
+
+/// To whom the console shows records. The ACLs apply too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordViewers {
+    None,
+    SignedIn,
+    All,
+}
 
 impl BrokerConfig {
     pub fn admin_security(&self) -> Result<AdminSecurityConfig, ConfigError> {
@@ -103,12 +111,18 @@ impl BrokerConfig {
             .collect()
     }
 
-    pub fn are_admin_records_visible(&self) -> bool {
+    pub fn record_viewers(&self) -> RecordViewers {
         let values = Values::new(self.layers());
-        matches!(
-            values.parsed("admin.records.visible", parse_boolean),
-            Ok(true)
-        )
+        let text = values.text("admin.records.visible").unwrap_or_default();
+        // The console's own client has a login, which must not open the records to others.
+        let needs_login =
+            self.asks_for_login() || self.listeners.is_empty() && self.belongs_to_secured_cluster();
+        match parse_boolean(&text) {
+            Ok(true) => RecordViewers::All,
+            Ok(false) => RecordViewers::None,
+            Err(_) if self.admin_listener.is_loopback() && !needs_login => RecordViewers::All,
+            Err(_) => RecordViewers::SignedIn,
+        }
     }
 
     pub fn admin_client_config_file(&self) -> Option<PathBuf> {

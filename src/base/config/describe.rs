@@ -339,6 +339,7 @@ mod tests {
             unset.map(|entry| entry.setting.name).collect::<Vec<_>>(),
             [
                 "admin.client.config",
+                "admin.records.visible",
                 "broker.rack",
                 "cluster.level.pin",
                 "metadata.log.dir",

@@ -58,7 +58,7 @@ mod transaction_settings;
 mod values;
 
 pub use acl_settings::AuthorizerConfig;
-pub use admin_settings::ADMIN_TLS_NAME;
+pub use admin_settings::{ADMIN_TLS_NAME, RecordViewers};
 pub use alter::{AlterOperation, Alteration, check_topic_overrides};
 pub use alter::{ResourceKind, alter_resource};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};

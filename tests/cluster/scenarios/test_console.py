@@ -68,12 +68,12 @@ def healthy(console: Console) -> None:
     console.until(f"/topics/clicks/hot?partition={(hottest + 1) % 3}", lambda page: page["keys"] and page["keys"][0]["key"] != KEY)
     for path in ("/topics/missing", "/topics/missing/hot", "/node?shard=1", "/group", "/api/nothing"):
         assert console.status(path) == 404, path
-    assert [console.status(f"{prefix}/topics/orders/records") for prefix in ("", "/api")] == [403, 403]
+    assert [console.status(f"{prefix}/topics/orders/records") for prefix in ("", "/api")] == [200, 200]
 
     console.look("healthy", "/", "Healthy", "3 of 3")
     console.look("brokers", "/brokers", "rack-3")
     console.look("node", "/node", "Latency by stage", "time until full")
-    console.look("topic", "/topics/orders", "retention.ms", "admin.records.visible=true")
+    console.look("topic", "/topics/orders", "retention.ms", "Records")
     console.look("hot", "/topics/clicks/hot", KEY)
     console.look("group", GROUP_PAGE, GROUP, CLIENT, "2 h")
     console.look("groups", "/groups", GROUP)

@@ -24,7 +24,6 @@ pytestmark = pytest.mark.long
 SETTINGS = [
     f"cores={min(os.sched_getaffinity(0))}",
     "log.journal.bytes=4194304",
-    "admin.records.visible=true",
     "transaction.state.log.num.partitions=1",
     "log.cleaner.backoff.ms=100",
     # A busy machine must not fence a broker.

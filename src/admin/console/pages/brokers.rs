@@ -56,6 +56,8 @@ struct BrokerRow {
     state: &'static str,
     /// The broker is not fenced, but did not answer the console's requests.
     is_silent: bool,
+    #[serde(skip)]
+    has_answered: bool,
     /// `disk_hangs`, `disk_offline`, `crash_loop` or `null`.
     fault: Option<&'static str>,
     listeners: Vec<String>,
@@ -152,6 +154,7 @@ pub(super) fn rows(
                     "serving"
                 },
                 is_silent: !broker.is_fenced && silent.iter().any(|silent| silent.broker == node.0),
+                has_answered: answer.is_some(),
                 fault: faults
                     .iter()
                     .find(|entry| entry.node == node && !entry.is_of_log_dir)
@@ -223,6 +226,13 @@ impl Quorum {
 }
 
 impl NodeRow {
+    pub(super) fn is_known_to_serve(&self) -> bool {
+        let broker = self.broker.as_ref();
+        broker.is_some_and(|broker| {
+            broker.has_answered || self.is_this_node && broker.state == "serving"
+        })
+    }
+
     pub(super) fn disk_state(&self) -> Option<(NodeId, DiskState)> {
         let Disk {
             used_ratio,

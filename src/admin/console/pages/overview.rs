@@ -87,6 +87,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     cluster.topics = hidden;
     let of_hidden = health::assess(&cluster, &faults);
     health.verdict = health.verdict.max(of_hidden.verdict);
+    if health.controller.is_none() && survey.is_some() {
+        // Only a controller fences a dead broker, so the metadata cannot tell which are left.
+        health.serving_broker_count = nodes.iter().filter(|row| row.is_known_to_serve()).count();
+    }
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
@@ -177,6 +181,9 @@ impl Page for Overview {
             (verdict(self.health.verdict, self.this_node.is_some()))
             @if self.has_hidden_problems {
                 p.notice.warn { "Topics that you may not describe have problems too." }
+            }
+            @if self.quorum.is_some() && self.health.controller.is_none() {
+                p.notice.warn { "Without a controller, the states of the partitions are the last known ones. More of them may be offline." }
             }
             @if self.quorum.is_none() && self.this_node.is_some() {
                 p.notice.warn { "This node has not joined its cluster yet, so the cluster itself may be healthy. Ask another node." }

@@ -9,12 +9,15 @@ use crate::console::html::parts::{self, Tone, badge};
 use crate::console::html::units::{length, size};
 use crate::console::query::{Query, link};
 use crate::console::records::{
-    Direction, Displayed, Format, KeptRecord, PARTITIONS_MAX, PartitionRead, RECORDS_MAX, Read,
-    Selection, display,
+    Direction, Displayed, Format, KeptRecord, OFFSET_SEPARATOR, PARTITIONS_MAX, PartitionRead,
+    RECORDS_MAX, Read, Selection, display,
 };
 use corelog_base::model::counted;
 use corelog_base::record::TimestampType;
 use corelog_metadata::Topic;
+
+/// A page says of at most this many partitions why they lack the requested offset.
+const ABSENCES_NAMED_MAX: usize = 4;
 
 #[derive(Serialize)]
 pub struct RecordsPage {
@@ -27,6 +30,8 @@ pub struct RecordsPage {
     newer: Option<String>,
     /// The limit on bytes or time that ended the read early, if any. The next page continues where it ended.
     reached_limit: Option<&'static str>,
+    /// Where the page starts, if that may differ from what the request meant.
+    notices: Vec<String>,
     /// The partitions that this page covers.
     partitions: Vec<PartitionRead>,
 }
@@ -77,8 +82,61 @@ pub fn build(topic: &Topic, selection: &Selection, read: Read) -> Result<Records
         older: has_older.then(|| continuation(selection, "before", starts.collect())),
         newer: has_newer.then(|| continuation(selection, "offset", ends.collect())),
         reached_limit: read.reached_limit,
+        notices: start_notices(selection, &partitions, &read.records),
         partitions,
     })
+}
+
+fn start_notices(
+    selection: &Selection,
+    partitions: &[PartitionRead],
+    records: &[KeptRecord],
+) -> Vec<String> {
+    let mut notices = Vec::new();
+    if let Some(offset) = selection.common_offset() {
+        let absence = |read| absence(selection, offset, read, records);
+        notices.extend(partitions.iter().filter_map(absence));
+    }
+    if notices.len() > ABSENCES_NAMED_MAX {
+        let others = counted(
+            notices.drain(ABSENCES_NAMED_MAX..).count(),
+            "further partition",
+        );
+        notices.push(format!("The offset is also missing in {others}."));
+    }
+    let time = (selection.time).and_then(|time| Timestamp::from_millisecond(time.0).ok());
+    notices.extend(time.map(|time| {
+        if selection.offsets.contains(&None) {
+            format!("The time is read as {time:.3}.")
+        } else {
+            "The time has no effect while there is an offset.".to_owned()
+        }
+    }));
+    notices
+}
+
+/// Why the partition's records on this page do not start at `offset`, if they do not.
+fn absence(
+    selection: &Selection,
+    offset: i64,
+    read: &PartitionRead,
+    records: &[KeptRecord],
+) -> Option<String> {
+    let (partition, start, end) = (read.partition, read.start_offset?, read.high_watermark?);
+    let first = records.iter().find(|record| record.partition == partition);
+    let next = first.map(|record| record.offset).or(read.page_end_offset)?;
+    let reason = if offset < start {
+        format!("it was deleted, and the log starts at offset {start}")
+    } else if offset > end {
+        format!("the log ends before offset {end}")
+    } else if next > offset && selection.key.is_none() && read.skipped.is_none() {
+        "it was compacted away, or belongs to a marker or an aborted transaction".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "Partition {partition} has no record at offset {offset}: {reason}."
+    ))
 }
 
 /// Builds the query string of the next older or newer page. It lists the partitions explicitly, so that it stays valid when the topic gets
@@ -90,8 +148,9 @@ fn continuation(selection: &Selection, parameter: &str, offsets: Vec<Option<i64>
     let partitions = &selection.partitions;
     let parameters = [
         ("partition", range(partitions.start, partitions.end - 1)),
-        (parameter, offsets.join(",")),
+        (parameter, offsets.join(OFFSET_SEPARATOR)),
         ("time", text(time.map(|time| time.0.max(0)))),
+        ("key", selection.key.clone().unwrap_or_default()),
         ("limit", selection.limit.to_string()),
     ];
     link(
@@ -196,14 +255,15 @@ fn payload(field: Option<&Displayed>) -> Html {
 
 impl RecordsPage {
     fn form(&self, query: &Query) -> Html {
-        let kept = ["partition", "limit"].map(|name| (name, query.get(name)));
+        let kept = ["partition", "key", "limit"].map(|name| (name, query.get(name)));
         let oldest = kept.into_iter().chain([("offset", "0")]);
         html! {
             div.tools {
                 form.wide action=(query.path()) {
                     label { "Partition" input name="partition" value=(query.get("partition")) placeholder="all"; }
-                    label { "From offset" input name="offset" inputmode="numeric"; }
-                    label { "From time (UTC) or age" input name="time" placeholder="2026-01-31 08:00, or 15m"; }
+                    label { "From offset" input name="offset" value=(query.get("offset")) inputmode="numeric"; }
+                    label { "From time (UTC) or age" input name="time" value=(query.get("time")) placeholder="2026-01-31 08:00, or 15m"; }
+                    label { "Key" input name="key" value=(query.get("key")) placeholder="any"; }
                     label { "Records" input name="limit" type="number" min="1" max=(RECORDS_MAX) value=(query.get("limit")) placeholder="50"; }
                     button { "Show" }
                 }
@@ -215,20 +275,26 @@ impl RecordsPage {
         }
     }
 
-    fn notices(&self, path: &str) -> Html {
+    fn notices(&self, query: &Query) -> Html {
         html! {
+            @for notice in &self.notices { p.notice { (notice) } }
             @if self.partition_count > PARTITIONS_MAX && self.partitions.len() > 1 {
                 @let last = self.partitions.last().map_or(0, |read| read.partition);
                 @let first = if last + 1 < self.partition_count { last + 1 } else { 0 };
                 @let next = range(first, (first + PARTITIONS_MAX).min(self.partition_count) - 1);
                 p.notice {
                     "A page reads at most " (PARTITIONS_MAX) " of the topic's " (self.partition_count) " partitions. "
-                    a href={ (path) "?partition=" (next) } { "Show " (next) }
+                    a href=(link(query.path(), [("partition", next.as_str()), ("key", query.get("key"))])) { "Show " (next) }
                 }
             }
             @if let Some(limit) = self.reached_limit {
                 p.notice.warn {
-                    "The read reached its limit on " (limit) ". The next page has the remaining records, even if their timestamps belong on this page."
+                    "The read reached its limit on " (limit) ". "
+                    @if query.get("key").is_empty() {
+                        "The next page has the remaining records, even if their timestamps belong on this page."
+                    } @else {
+                        "The next page continues the search. Selecting the key's partition makes it faster."
+                    }
                 }
             }
             @for read in &self.partitions {
@@ -277,7 +343,7 @@ impl Page for RecordsPage {
         let path = query.path();
         html! {
             (self.form(query))
-            (self.notices(path))
+            (self.notices(query))
             (self.pager(path))
             @for record in &self.records { (record.card(path)) }
             @if self.records.is_empty() { p.empty.record { "No records found." } } @else { (self.pager(path)) }

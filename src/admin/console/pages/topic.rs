@@ -27,7 +27,7 @@ pub struct TopicPage {
     partitions: Paged<PartitionRow>,
     /// The topic's overrides first, then the inherited configs with this node's values. Empty if the viewer lacks DescribeConfigs on the topic.
     configs: Vec<ConfigRow>,
-    /// Whether this node has `admin.records.visible=true`.
+    /// Whether `admin.records.visible` lets this viewer browse records.
     records_visible: bool,
     /// The records and the hot keys need Read on the topic.
     #[serde(skip)]
@@ -78,7 +78,7 @@ pub fn build(
         id: topic.id.to_string(),
         partitions: partitions::rows([&state].into_iter(), &context.query, logs.data()),
         configs: configs.collect(),
-        records_visible: context.console.records.is_some(),
+        records_visible: context.console.records.are_visible_to(&context.viewer),
         may_read: context
             .viewer
             .may(Operation::Read, Resource::Topic(topic.name.as_str())),

@@ -90,24 +90,17 @@ impl<'a> Cursor<'a> {
         Some(format!("records from offset {first} to {last}: {reason}"))
     }
 
-    /// Reads until there is a record to take, the log ends or a fetch fails. If the budget runs out first, the error names its limit.
-    pub fn fill(
-        &mut self,
-        source: &mut impl Source,
-        budget: &mut Budget,
-    ) -> Result<(), &'static str> {
-        let direction = self.selection.direction;
-        let last_edge = match direction {
+    /// False once there is a record to take, the log has ended or a fetch has failed.
+    pub fn needs_fetch(&self) -> bool {
+        let last_edge = match self.selection.direction {
             Direction::Forward => self.log.end,
             Direction::Backward => self.log.start,
         };
-        while self.ahead.is_empty() && self.failure.is_none() && self.edge != last_edge {
-            if let Some(limit) = budget.reached_limit() {
-                return Err(limit);
-            }
-            self.failure = self.step(source, budget).err();
-        }
-        Ok(())
+        self.ahead.is_empty() && self.failure.is_none() && self.edge != last_edge
+    }
+
+    pub fn fetch(&mut self, source: &mut impl Source, budget: &mut Budget) {
+        self.failure = self.step(source, budget).err();
     }
 
     fn step(&mut self, source: &mut impl Source, budget: &mut Budget) -> Result<(), String> {
@@ -198,7 +191,7 @@ impl<'a> Cursor<'a> {
             if record.offset.0 >= offsets.end || (is_full && is_forward) {
                 return ControlFlow::Break(());
             }
-            if record.offset.0 >= offsets.start {
+            if record.offset.0 >= offsets.start && self.selection.admits_key(record.key) {
                 if is_full {
                     kept.pop_front();
                 }

@@ -39,9 +39,7 @@ pub fn read(source: &mut impl Source, selection: &Selection, mut budget: Budget)
     let (mut partitions, mut cursors) = open(source, selection);
     let (mut records, mut reached_limit) = (Vec::new(), None);
     while records.len() < selection.limit {
-        for cursor in cursors.iter_mut().flatten() {
-            reached_limit = reached_limit.or(cursor.fill(source, &mut budget).err());
-        }
+        reached_limit = reached_limit.or(fill_in_turns(&mut cursors, source, &mut budget).err());
         let heads = cursors.iter_mut().flatten();
         let heads = heads.filter_map(|cursor| Some((cursor.peek()?.timestamp.0, cursor)));
         let next = match selection.direction {
@@ -66,6 +64,22 @@ pub fn read(source: &mut impl Source, selection: &Selection, mut budget: Budget)
         partitions,
         reached_limit,
     }
+}
+
+/// Gives each cursor its next record. They fetch in turns, so that a search for a key does not spend
+/// the whole budget on a partition without that key.
+fn fill_in_turns(
+    cursors: &mut [Option<Cursor<'_>>],
+    source: &mut impl Source,
+    budget: &mut Budget,
+) -> Result<(), &'static str> {
+    while cursors.iter().flatten().any(Cursor::needs_fetch) {
+        for cursor in (cursors.iter_mut().flatten()).filter(|cursor| cursor.needs_fetch()) {
+            budget.reached_limit().map_or(Ok(()), Err)?;
+            cursor.fetch(source, budget);
+        }
+    }
+    Ok(())
 }
 
 /// Looks up each partition's offsets and opens a cursor on it. A partition whose lookup fails gets no cursor, and keeps the requested offset

@@ -27,7 +27,7 @@ use super::survey::Peers;
 use crate::viewer::Viewer;
 use crate::worker::spawn_low_priority;
 use budget::Budget;
-use corelog_base::config::BrokerConfig;
+use corelog_base::config::{BrokerConfig, RecordViewers};
 use corelog_controller::ClusterView;
 use corelog_metadata::Topic;
 use corelog_registry::Registry;
@@ -36,7 +36,7 @@ pub(super) use display::{Displayed, Format, display, display_schema};
 pub(super) use kept::KeptRecord;
 use leaders::Leaders;
 pub(super) use merge::{PartitionRead, Read};
-pub(super) use selection::{Direction, PARTITIONS_MAX, RECORDS_MAX, Selection};
+pub(super) use selection::{Direction, OFFSET_SEPARATOR, PARTITIONS_MAX, RECORDS_MAX, Selection};
 
 pub(super) const VISIBLE_CONFIG: &str = "admin.records.visible";
 
@@ -54,6 +54,7 @@ const REST_MAX: Duration = Duration::from_millis(500);
 pub(super) struct Records {
     /// The static config, which says how to reach the inter-broker listeners.
     config: Arc<BrokerConfig>,
+    viewers: RecordViewers,
     reads: Arc<Semaphore>,
     /// `None` without a schema registry on this node.
     decoder: Option<Arc<Decoder>>,
@@ -68,16 +69,22 @@ pub(super) enum NotRead {
 }
 
 impl Records {
-    /// Creates the record reader. `None` unless `admin.records.visible` is true.
-    pub(super) fn if_visible(
-        config: &BrokerConfig,
-        registry: Option<Arc<Registry>>,
-    ) -> Option<Self> {
-        config.are_admin_records_visible().then(|| Self {
+    pub(super) fn new(config: &BrokerConfig, registry: Option<Arc<Registry>>) -> Self {
+        Self {
             config: Arc::new(config.clone()),
+            viewers: config.record_viewers(),
             reads: Arc::new(Semaphore::new(READS_AT_ONCE_MAX)),
             decoder: registry.map(|registry| Arc::new(Decoder::new(registry))),
-        })
+        }
+    }
+
+    /// Whether the config lets `viewer` browse the topics that the ACLs let it read.
+    pub(super) fn are_visible_to(&self, viewer: &Viewer) -> bool {
+        match self.viewers {
+            RecordViewers::None => false,
+            RecordViewers::SignedIn => viewer.user().is_some(),
+            RecordViewers::All => true,
+        }
     }
 
     pub(super) async fn read(

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::console::html::units::count;
 use crate::console::pages::PageError;
 use crate::console::query::Query;
 use corelog_base::model::TimestampMs;
@@ -17,6 +18,9 @@ pub const PARTITIONS_MAX: i32 = 64;
 
 /// The records of a page share these bytes equally. A record is truncated to its share.
 pub const SHOWN_BYTES_MAX: usize = 1024 * 1024;
+
+/// Separates the offsets of several partitions. A comma groups digits, as in the console's tables.
+pub const OFFSET_SEPARATOR: &str = "_";
 
 /// All partitions together buffer up to this many pages of records, so that a page whose records come from few partitions needs few fetches.
 const PAGES_AHEAD_MAX: usize = 8;
@@ -38,6 +42,8 @@ pub struct Selection {
     /// The offset to start from, if any, for each of `partitions`.
     pub offsets: Vec<Option<i64>>,
     pub time: Option<TimestampMs>,
+    /// Only the records with exactly this key.
+    pub key: Option<String>,
     pub limit: usize,
 }
 
@@ -61,8 +67,22 @@ impl Selection {
             partitions,
             direction,
             time,
+            key: Some(query.get("key").to_owned()).filter(|key| !key.is_empty()),
             limit: limit.clamp(1, RECORDS_MAX),
         })
+    }
+
+    /// Spaces around a pasted key do not hide its records.
+    pub fn admits_key(&self, key: Option<&[u8]>) -> bool {
+        self.key.as_ref().is_none_or(|wanted| {
+            key.is_some_and(|key| key == wanted.as_bytes() || key == wanted.trim().as_bytes())
+        })
+    }
+
+    /// The offset from which every partition is read forward, if the request names one for all.
+    pub fn common_offset(&self) -> Option<i64> {
+        let is_common = self.offsets.iter().all(|offset| *offset == self.offsets[0]);
+        self.offsets[0].filter(|_| is_common && self.direction == Direction::Forward)
     }
 
     /// The most bytes to keep of one record: an equal share of `SHOWN_BYTES_MAX`. Each partition buffers at least one record while the partitions
@@ -95,11 +115,11 @@ fn parse_partitions(text: &str, partition_count: i32) -> Result<Range<i32>, Page
     Ok(first..end.min(first.saturating_add(PARTITIONS_MAX)))
 }
 
-/// Parses start offsets: one offset for all partitions, or a comma-separated list with one entry, which may be empty, for each partition.
+/// Parses start offsets: one offset for all partitions, or a list with one entry, which may be empty, for each partition.
 fn parse_offsets(text: &str, partition_count: usize) -> Result<Vec<Option<i64>>, PageError> {
     let invalid = || {
         PageError::bad_request(
-            "Invalid offset: expected a number from 0 without separators, or one for each partition.",
+            "Invalid offset: expected a number from 0, or one for each partition.",
         )
     };
     let parse = |entry: &str| match entry.parse::<i64>() {
@@ -107,10 +127,24 @@ fn parse_offsets(text: &str, partition_count: usize) -> Result<Vec<Option<i64>>,
         Ok(offset @ 0..) => Ok(Some(offset)),
         _ => Err(invalid()),
     };
-    let offsets: Vec<_> = text.split(',').map(parse).collect::<Result<_, _>>()?;
+    let text = without_grouping(text);
+    // Links from releases up to 0.5.0 separate the offsets with commas.
+    let entries = text
+        .split(OFFSET_SEPARATOR)
+        .flat_map(|part| part.split(','));
+    let offsets: Vec<_> = entries.map(parse).collect::<Result<_, _>>()?;
     match offsets[..] {
         [offset] => Ok(vec![offset; partition_count]),
         _ if offsets.len() == partition_count => Ok(offsets),
         _ => Err(invalid()),
+    }
+}
+
+/// Removes the commas of a number such as `27,160`.
+fn without_grouping(text: &str) -> String {
+    let digits = text.replace(',', "");
+    match digits.parse::<i64>() {
+        Ok(number) if count(number) == text => digits,
+        _ => text.to_owned(),
     }
 }

@@ -31,7 +31,8 @@ impl Log {
         let offsets = self.end..self.end + count;
         let mut builder = builder.base_offset(Offset(offsets.start));
         for offset in offsets.clone() {
-            builder.push(TimestampMs(offset), None, Some(value), &[]);
+            let key = format!("k{}", offset % 100);
+            builder.push(TimestampMs(offset), Some(key.as_bytes()), Some(value), &[]);
         }
         self.batches.push((offsets.clone(), builder.build()));
         self.end = offsets.end;
@@ -307,4 +308,30 @@ fn a_read_whose_client_has_left_still_counts_against_the_limit() {
         drop(release);
         assert!(permits.acquire().await.is_ok());
     });
+}
+
+#[test]
+fn a_number_from_a_table_is_one_offset_and_a_list_has_one_for_each_partition() {
+    let logs = Logs::of([Log::default(), Log::default()]);
+    let offsets = |text| logs.selection(&format!("offset={text}")).offsets;
+    assert_eq!(offsets("27,160"), [Some(27_160); 2]);
+    assert_eq!(offsets("1,027,160"), [Some(1_027_160); 2]);
+    assert_eq!(offsets("27_160"), [Some(27), Some(160)]);
+    assert_eq!(offsets("0,160"), [Some(0), Some(160)]);
+    assert_eq!(offsets("_5"), [None, Some(5)]);
+}
+
+#[test]
+fn a_search_pages_through_exactly_the_records_with_the_key() {
+    let mut logs = Logs::of([(); 2].map(|()| {
+        let mut log = Log::default();
+        (0..50).for_each(|_| log.append(Codec::None, 70, &[7; 100]));
+        log
+    }));
+    let mut expected: Vec<i64> = (1..3_500).step_by(100).collect();
+    let found = logs.all_pages("key=k1&offset=0&limit=8", Budget::start);
+    assert_eq!(found, [expected.clone(), expected.clone()]);
+    expected.reverse();
+    let found = logs.all_pages("key=k1&limit=8", Budget::start);
+    assert_eq!(found, [expected.clone(), expected]);
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cached::{Aged, Cached};
+use crate::cluster_state::controller;
 pub(super) use brokers::Peers;
 use corelog_base::config::BrokerConfig;
 use corelog_client::skew::{self, Skew};
@@ -114,7 +115,9 @@ impl Surveys {
             .admin_security()
             .is_ok_and(|admin| admin.tls.is_some());
         let work = move |peers: &Peers, _: Option<&Nodes>| nodes::survey(peers, has_tls);
-        self.run(&self.nodes, "", SHORT_PATIENCE, view, work).await
+        // What the brokers answered before the controller was lost says nothing about them now.
+        let key = controller(view).map_or("no controller", |_| "");
+        self.run(&self.nodes, key, SHORT_PATIENCE, view, work).await
     }
 
     pub(super) async fn logs(&self, view: &Arc<ClusterView>) -> Surveyed<Logs> {

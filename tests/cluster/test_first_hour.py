@@ -1,6 +1,7 @@
 """What a new user meets: a broker with default configs, its disk use, its addresses and its console."""
 
 import json
+import os
 import subprocess
 import time
 import urllib.error
@@ -21,7 +22,7 @@ def allocated_bytes(path):
 
 
 def test_an_empty_broker_on_free_ports_prints_its_addresses_and_takes_little_space(binary, folder):
-    configs = [*FREE_PORTS, "schema.registry.listener=127.0.0.1:0", "shard.count=1"]
+    configs = [*FREE_PORTS, "schema.registry.listener=127.0.0.1:0", f"cores={min(os.sched_getaffinity(0))}"]
     command = [binary, "broker", "--data", folder / "data", "--print-addresses", *(f"--set={config}" for config in configs)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as broker:
         try:
@@ -41,7 +42,7 @@ def test_an_empty_broker_on_free_ports_prints_its_addresses_and_takes_little_spa
 def test_a_journal_that_cannot_grow_keeps_its_disk_online_and_loses_nothing(start_cluster, folder):
     """The journal has a small file system of its own, so only its allocations fail."""
     journal = folder / "cluster/node-1/data/__journal"
-    configs = [f"log.journal.bytes={256 * MIB}", "log.ack.buffer.bytes=0", "shard.count=1"]
+    configs = [f"log.journal.bytes={256 * MIB}", "log.ack.buffer.bytes=0", f"cores={min(os.sched_getaffinity(0))}"]
     cluster = start_cluster(1, configs, folder=folder / "cluster")
     topic = Replicated(cluster, "t", replicas=(1,))
     cluster.script("stop", 1)

@@ -264,6 +264,7 @@ impl ShareHost {
         if self.slot_count.get() > SLOTS_PER_SHARD_MAX {
             rules.lock_count_max = CROWDED_LOCK_COUNT_MAX;
         }
+        share.note_fetch_limit(rules.lock_count_max);
         let next_offset = || {
             share
                 .with_window(|window| window.next_offset(rules.lock_count_max))

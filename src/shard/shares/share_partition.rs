@@ -70,6 +70,8 @@ pub struct SharePartition {
     /// The state of the in-flight records. `None` until it is loaded from the coordinator.
     window: RefCell<Option<ShareWindow>>,
     stored_version: Cell<u64>,
+    /// The limit of the last fetch, which is below the group's on a crowded shard.
+    fetch_lock_count_max: Cell<usize>,
     sessions: RefCell<BTreeMap<HolderId, Session>>,
     begun: Cell<Round>,
     succeeded: Cell<Round>,
@@ -100,6 +102,7 @@ impl SharePartition {
             leadership,
             window: RefCell::default(),
             stored_version: Cell::new(0),
+            fetch_lock_count_max: Cell::new(usize::MAX),
             sessions: RefCell::default(),
             begun: Cell::default(),
             succeeded: Cell::default(),
@@ -429,9 +432,13 @@ impl SharePartition {
         None
     }
 
+    pub fn note_fetch_limit(&self, lock_count_max: usize) {
+        self.fetch_lock_count_max.set(lock_count_max);
+    }
+
     /// Whether no further record is delivered until the start offset moves.
     pub fn is_window_full(&self) -> bool {
-        let slot_count_max = self.rules().lock_count_max;
+        let slot_count_max = (self.rules().lock_count_max).min(self.fetch_lock_count_max.get());
         self.with_window(|window| window.slot_count() >= slot_count_max) == Some(true)
     }
 

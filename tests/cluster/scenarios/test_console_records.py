@@ -212,7 +212,7 @@ def test_records_stay_text_in_a_browser(binary: str, folder: pathlib.Path) -> No
         assert browser.evaluate("document.querySelectorAll('.payload *').length") == 0
         assert "the end" in console.click("[...document.querySelectorAll('.record a')].pop().click()", "offset=0&limit=1")
         assert MARKUP in console.click("document.querySelector('[rel=next]').click()", "offset=1&limit=1")
-        assert "12345" in console.click("document.forms[0].offset.value = 4; document.forms[0].submit()", "offset=4&time=&limit=1")
+        assert "12345" in console.click("document.forms[0].offset.value = 4; document.forms[0].submit()", "offset=4&time=&key=&limit=1")
         browser.open(f"http://{cluster.admins[1]}/topics/events")
         until("the topic page has loaded", lambda: "Configs" in console.inspect()["text"])
         assert "6 records" in console.click("document.querySelector('.tools .button').click()", path)

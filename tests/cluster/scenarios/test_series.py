@@ -116,7 +116,7 @@ def test_series_match_the_traffic_through_failures_a_deletion_and_the_limit(bina
             | of_topic("far", size_bytes=10 * BATCH_BYTES, disk_bytes=20 * BATCH_BYTES, partitions=1, under_replicated_partitions=0)
             | {lag("g", "far"): 7, lag("g", "near"): 4, lag(ODD_LABEL, "near"): 0, UNKNOWN: 0, members("g"): 0, members("joined"): 1},
         )
-        assert [value for series, value in sums.items() if re.fullmatch(r'.*group="x{255}~\w{8}",topic="near"}', series)] == [3]
+        assert [value for series, value in sums.items() if re.fullmatch(r'.*lag_records{group="x{255}~\w{8}",topic="near"}', series)] == [3]
 
         # A hung leader costs only the lag that depends on it.
         cluster.freeze(first)

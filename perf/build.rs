@@ -3,7 +3,13 @@
 #[path = "../packaging/source_commit.rs"]
 mod source_commit;
 
-const SOURCES: [&str; 4] = ["perf/src", "perf/engine", "perf/sizing", "src/client"];
+const SOURCES: [&str; 5] = [
+    "perf/src",
+    "perf/engine",
+    "perf/report",
+    "perf/sizing",
+    "src/client",
+];
 
 fn main() {
     source_commit::emit("..".as_ref(), &SOURCES);

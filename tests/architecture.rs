@@ -13,6 +13,8 @@ mod perf_layers;
 mod public_api;
 #[path = "architecture/recovery_decisions.rs"]
 mod recovery_decisions;
+#[path = "architecture/report_model.rs"]
+mod report_model;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scanner.rs"]
@@ -68,6 +70,7 @@ fn rust_files() -> Vec<String> {
         "src",
         "perf/src",
         "perf/engine/src",
+        "perf/report/src",
         "perf/sizing/src",
         "tests",
     ] {

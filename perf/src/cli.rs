@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use corelog_report::analysis::compare::comparison::{Regression, parse_fail_on};
 
 use crate::commands::capture::CaptureArgs;
 use crate::commands::commits::CommitsArgs;
@@ -17,7 +18,6 @@ use crate::commands::sizing::SizeArgs;
 use crate::commands::unit_costs::UnitCostsArgs;
 use crate::commands::worker::WorkerArgs;
 use crate::input::quantity::{self, Bytes};
-use crate::results::compare::{self, FailOn};
 use crate::setup::run_flags::RunArgs;
 
 /// The help text that lists the exit codes. They are the same as those of `corelog`.
@@ -30,6 +30,7 @@ const EXIT_CODES: &str = "Exit codes:
 
 #[derive(Parser)]
 #[command(name = "corelog-perf", version = env!("CORELOG_BUILD_VERSION"), about, max_term_width = 110, after_help = EXIT_CODES)]
+#[command(mut_subcommands = crate::help::with_examples)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -67,12 +68,12 @@ pub enum Command {
     NullBroker(NullBrokerArgs),
     /// Generate load for a `run --workers` on another machine
     Worker(WorkerArgs),
-    /// Print shell completions, for example: source <(corelog-perf completions bash)
+    /// Print shell completions, for use as in: source <(corelog-perf completions bash)
     Completions {
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Write a man page for each subcommand, for example: corelog-perf man-pages ~/.local/share/man/man1
+    /// Write a man page for each subcommand
     ManPages {
         /// Directory for the pages; it is created if needed
         #[arg(value_name = "DIR")]
@@ -105,8 +106,8 @@ pub struct CompareArgs {
     #[arg(long, value_name = "NAME")]
     pub side: Option<String>,
     /// Exit with code 3 if a metric is worse by more than this, such as p99:10%; may be repeated
-    #[arg(long, value_name = "METRIC:PERCENT%", value_parser = compare::parse_fail_on)]
-    pub fail_on: Vec<FailOn>,
+    #[arg(long, value_name = "METRIC:PERCENT%", value_parser = parse_fail_on)]
+    pub fail_on: Vec<Regression>,
     /// Compare the runs even if their hardware, durability or workload differ
     #[arg(long)]
     pub anyway: bool,

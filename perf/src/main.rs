@@ -5,6 +5,7 @@
 mod baseline;
 mod cli;
 mod commands;
+mod help;
 mod input;
 mod output;
 mod results;
@@ -14,10 +15,18 @@ use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind::DisplayHelp;
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
 use corelog_client::security::without_quoted_secret;
 use corelog_perf_engine::{kafka, load, probe};
+use corelog_report::analysis::compare::selection::Selection;
+use corelog_report::document::View;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::comparison::Comparison;
+use corelog_report::model::run::{AuditOutcome, Report};
+use corelog_report::store::collection::{Collection, stored_text};
+use corelog_report::write::{write_files, write_json, write_text};
 
 use crate::baseline::BaselinePlan;
 use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs};
@@ -27,20 +36,16 @@ use crate::commands::local::{self, LocalArgs, LocalError};
 use crate::commands::reproduce::{self, ReproduceArgs};
 use crate::commands::rerun::{self, RerunArgs};
 use crate::commands::run::{self, Finished};
-use crate::commands::series::{self, Series, SeriesError, Subcommand, VersusArgs};
+use crate::commands::series::{Series, SeriesError, Subcommand, VersusArgs};
 use crate::commands::sizing::{self, SizeArgs};
 use crate::commands::unit_costs::{self, UnitCostsArgs};
 use crate::commands::worker::{Scope, Worker, WorkerArgs};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::null_broker::NullBroker;
-use crate::output::columns::Columns;
 use crate::output::escape::printable;
 use crate::output::progress::Progress;
-use crate::results::collection::{self, Collection};
-use crate::results::compare::{self, Comparison, Selection};
-use crate::results::report::provenance::WithTool;
-use crate::results::report::{self, AuditOutcome, BaselineLines};
+use crate::results::provenance::{WithTool, this_tool};
 use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
 /// The run was measured but failed a check: records were lost, duplicated, reordered or changed, or a bound was exceeded.
@@ -56,6 +61,10 @@ fn main() -> ExitCode {
         .collect();
     match Cli::try_parse() {
         Ok(cli) => execute(cli.command, argv),
+        Err(error) if error.kind() == DisplayHelp && argv.iter().any(|word| word == "-h") => {
+            let short = help::shortened(Cli::command()).try_get_matches();
+            short.err().unwrap_or(error).exit()
+        }
         Err(error) => without_quoted_secret(error, &argv).exit(),
     }
 }
@@ -155,14 +164,14 @@ fn run(arguments: &RunArgs) -> ExitCode {
 
 /// Prints the report, and returns the exit code of its run.
 fn print_run(finished: &Finished) -> ExitCode {
-    print!("{}", report::text(&finished.report, Columns::of_stdout()));
+    print!("{}", finished.report.text(Columns::of_stdout()));
     if let Some(directory) = &finished.directory {
         println!("Report: {}", directory.join("report.html").display());
     }
     exit_code(&finished.report)
 }
 
-fn exit_code(report: &report::Report) -> ExitCode {
+fn exit_code(report: &Report) -> ExitCode {
     match report.audit.outcome {
         AuditOutcome::Failed => ExitCode::from(EXIT_NOT_GOOD),
         _ if report.failure.is_some() => ExitCode::from(EXIT_FAILED),
@@ -254,7 +263,7 @@ fn run_series(series: Result<Series, SeriesError>, interrupt: &Interrupt) -> Exi
         Ok(report) => report,
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    print!("{}", series::text(&report, Columns::of_stdout()));
+    print!("{}", report.text(Columns::of_stdout()));
     println!(
         "\nReport: {}",
         series.directory.join("report.html").display()
@@ -279,10 +288,9 @@ fn baseline(arguments: &BaselineArgs) -> ExitCode {
     progress.phase("baseline", None);
     let baseline = baseline::measure(&plan, |what| progress.doing(what));
     progress.finish();
-    let text = BaselineLines::of(&baseline).to_string();
-    print!("{}", Columns::of_stdout().fit(&text));
+    print!("{}", baseline.text(Columns::of_stdout()));
     match &arguments.json {
-        Some(path) => report::write_json(&WithTool::new(&baseline), path)
+        Some(path) => write_json(&WithTool::new(&baseline), path)
             .map_or_else(|error| fail(EXIT_FAILED, &error), |()| ExitCode::SUCCESS),
         None => ExitCode::SUCCESS,
     }
@@ -315,7 +323,7 @@ fn size(arguments: &SizeArgs) -> ExitCode {
         Err(error) => return fail(EXIT_USAGE, &error),
     };
     if let Some(path) = &arguments.html
-        && let Err(error) = report::write_text(&sizing.html(), path)
+        && let Err(error) = write_text(&sizing.html(), path)
     {
         return fail(EXIT_FAILED, &error);
     }
@@ -323,7 +331,11 @@ fn size(arguments: &SizeArgs) -> ExitCode {
         let json = serde_json::to_string_pretty(&WithTool::new(&sizing));
         return print_last((json.expect("a sizing is plain data") + "\n").as_bytes());
     }
-    let mut text = sizing.text(Columns::of_stdout());
+    let mut text = if arguments.details {
+        sizing.text(Columns::of_stdout())
+    } else {
+        sizing.answer(Columns::of_stdout())
+    };
     if let Some(path) = &arguments.html {
         text += &format!("\nPage: {}\n", path.display());
     }
@@ -340,16 +352,14 @@ fn unit_costs(arguments: &UnitCostsArgs) -> ExitCode {
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    print!("{}", unit_costs::text(&report, Columns::of_stdout()));
+    print!("{}", report.text(Columns::of_stdout()));
     if let Some(path) = &arguments.json
-        && let Err(error) = report::write_json(&report, path)
+        && let Err(error) = write_json(&report, path)
     {
         return fail(EXIT_FAILED, &error);
     }
     if let Some(directory) = &arguments.out {
-        let page = unit_costs::page(&report);
-        let text = unit_costs::text(&report, Columns::OF_A_FILE);
-        if let Err(error) = report::write_files(&report, &text, &page, directory) {
+        if let Err(error) = write_files(&report, &report, &report.provenance.tool, directory) {
             return fail(EXIT_FAILED, &error);
         }
         println!("Report: {}", directory.join("report.html").display());
@@ -371,10 +381,7 @@ fn reproduce(arguments: &ReproduceArgs) -> ExitCode {
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    print!(
-        "{}",
-        reproduce::terminal_text(&report, Columns::of_stdout())
-    );
+    print!("{}", report.terminal_text(Columns::of_stdout()));
     println!("Report: {}", directory.join("report.html").display());
     if report.partial.is_some() {
         ExitCode::from(EXIT_FAILED)
@@ -395,9 +402,9 @@ fn commits(arguments: &CommitsArgs) -> ExitCode {
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    print!("{}", commits::text(&report, Columns::of_stdout()));
+    print!("{}", report.text(Columns::of_stdout()));
     if let Some(path) = &arguments.json
-        && let Err(error) = report::write_json(&report, path)
+        && let Err(error) = write_json(&report, path)
     {
         return fail(EXIT_FAILED, &error);
     }
@@ -408,7 +415,7 @@ fn commits(arguments: &CommitsArgs) -> ExitCode {
 }
 
 fn workloads() -> ExitCode {
-    print!("{}", report::workloads_text());
+    print!("{}", commands::workloads::workloads_text());
     ExitCode::SUCCESS
 }
 
@@ -417,9 +424,9 @@ fn show(arguments: &ShowArgs) -> ExitCode {
     let path = &arguments.directory;
     let table = || {
         let metrics = Comparison::within(&Collection::open(path)?, None);
-        metrics.map(|metrics| compare::text(&metrics, Columns::of_stdout()))
+        metrics.map(|metrics| metrics.text(Columns::of_stdout()))
     };
-    match collection::stored_text(path).map_or_else(table, Ok) {
+    match stored_text(path).map_or_else(table, Ok) {
         Ok(text) => {
             print!("{}", printable(&text));
             ExitCode::SUCCESS
@@ -480,16 +487,16 @@ fn compare(arguments: &CompareArgs) -> ExitCode {
         Ok(comparison) => comparison,
         Err(error) => return fail(EXIT_USAGE, &error),
     };
-    print!("{}", compare::text(&comparison, Columns::of_stdout()));
+    print!("{}", comparison.text(Columns::of_stdout()));
     let pages = [
         arguments
             .html
             .as_ref()
-            .map(|path| report::write_text(&compare::page(&comparison), path)),
+            .map(|path| write_text(&comparison.html(this_tool().label()), path)),
         arguments
             .json
             .as_ref()
-            .map(|path| report::write_json(&comparison, path)),
+            .map(|path| write_json(&comparison, path)),
     ];
     if let Some(Err(error)) = pages.into_iter().flatten().find(Result::is_err) {
         return fail(EXIT_FAILED, &error);

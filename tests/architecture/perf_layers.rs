@@ -11,7 +11,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
         "input",
         "bootstrap interrupt units quantity replay_from spelling yaml text_file settings_file withheld_login",
     ),
-    ("output", "plural columns escape page progress"),
+    ("output", "plural escape progress"),
     ("probe", "clock histogram cpu broker_metrics send_queues"),
     (
         "kafka",
@@ -21,17 +21,18 @@ const PERF_LAYERS: &[(&str, &str)] = &[
         "load",
         "range_set record size_mix text payload keys schedule load_stage live producer audit consumer thread_group ledger_part timeline committer",
     ),
+    ("capture", ""),
     (
         "setup",
-        "offer fail_on workload driver run_flags command_config plan",
+        "offer load_file workload driver run_flags command_config plan",
     ),
     ("baseline", ""),
-    ("capture", ""),
-    ("results", "outage ramp report collection search compare"),
+    ("results", "provenance search"),
     (
         "commands",
-        "capture worker run rerun commits unit_costs sizing local sweep series reproduce tests",
+        "capture worker run rerun commits unit_costs sizing local sweep series reproduce workloads tests",
     ),
+    ("help", ""),
     ("cli", ""),
 ];
 

@@ -6,6 +6,7 @@ use super::one_world::one_world;
 use super::perf_layers::perf_layers;
 use super::public_api::inner_crates_only;
 use super::recovery_decisions::recovery_decisions;
+use super::report_model::report_model;
 use super::scanner::{Token, named_paths, root_modules, tokens};
 
 /// Modules that share a crate, whose order Cargo cannot enforce. Each may import the rest of its crate, but none of the others in its list.
@@ -116,6 +117,7 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
         recovery_decisions,
         inner_crates_only,
         perf_layers,
+        report_model,
         files_through_io,
         one_world,
         unsafe_only_where_named,

@@ -44,6 +44,11 @@ class TestThreeBrokers:
         assert "keeps its 4 partitions" in output
         assert "does not apply these topic configs: flush.messages" in output
 
+    def test_the_cpu_of_one_broker_is_not_reported_as_that_of_the_cluster(self, cluster, perf):
+        report, output = perf(cluster, f"--rate 100KB/s --duration 500ms --broker-pid {cluster.pids[1]}")
+        assert report["steps"][0]["cpu"]["broker_cpu_s_per_gb"] is None
+        assert "Only 1 of 3 brokers" in output
+
     def test_a_follower_that_stands_still_is_blamed_and_the_consumers_are_not(self, cluster, binary, folder):
         run(binary, "topic", "create", "lag", "--partitions", 1, "--replication-factor", 3, "-b", cluster.bootstrap)
         leader = until("a leader", lambda: next((state.leader for state in states(cluster.clients[1], "lag") if state.leader > 0), None))
@@ -75,6 +80,20 @@ class TestOneBroker:
         assert reasons(report)[0] == report["limit"]["kind"] == "quota"
         assert report["steps"][0]["sustainability"]["sustainable_mb_per_s"] == pytest.approx(0.2, rel=0.1)
         assert "producer_byte_rate of 0.200 MB/s" in output
+
+    @pytest.mark.long
+    def test_after_a_quota_drops_only_the_later_rate_lasts(self, cluster, binary, folder):
+        quota = [binary, "quota", "set", "--client-id=corelog-perf", "-b", cluster.bootstrap, "--producer-byte-rate"]
+        run(*quota, 600_000)
+        report = folder / "drop.json"
+        flags = f"{QUICK} --rate max --batch-bytes 16KiB --duration 12s --json {report} -b {cluster.bootstrap}"
+        with subprocess.Popen([f"{binary}-perf", "run", *flags.split()], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as load:
+            assert any(" s: " in line for line in load.stderr)
+            run(*quota, 150_000)
+            load.communicate(timeout=120)
+        verdict = json.loads(report.read_text())["steps"][0]["sustainability"]
+        assert verdict["sustainable_mb_per_s"] == pytest.approx(0.15, rel=0.1)
+        assert "changed from 0.600 MB/s to 0.150 MB/s after" in verdict["reasons"][0]["text"]
 
     @pytest.mark.parametrize(("condition", "code"), [("errors,p50:60s", 0), ("p50:0.001ms", 3), ("below:1GB/s", 3)])
     def test_a_condition_sets_the_exit_code(self, cluster, perf, condition, code):

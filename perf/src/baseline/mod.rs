@@ -5,17 +5,15 @@
 
 pub mod null_load;
 
-pub use corelog_perf_engine::baseline::{appends, disk, memory, network, sustained};
+pub use corelog_perf_engine::baseline::{disk, memory, network, sustained};
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde::Serialize;
+use corelog_report::model::run::{Baseline, DiskOutcome, NullLoadOutcome};
 
-use self::disk::{DiskBaseline, DiskError};
-use self::memory::MemoryBaseline;
-use self::network::NetworkBaseline;
-use self::null_load::{NullLoad, NullLoadBaseline};
+use self::disk::DiskError;
+use self::null_load::NullLoad;
 use crate::input::quantity::Bytes;
 
 const SUSTAINED_TIMES_EACH: u32 = 10;
@@ -31,50 +29,6 @@ pub struct BaselinePlan<'a> {
     pub sustained: Option<Duration>,
     /// The load to send to the null broker, which discards all records. None skips that baseline.
     pub load: Option<NullLoad<'a>>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct Baseline {
-    pub seconds_each: f64,
-    pub disk: DiskOutcome,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub network: Option<NetworkBaseline>,
-    pub memory: MemoryBaseline,
-    /// The result of producing to the null broker, which discards all records. None if `BaselinePlan::load` was None.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub null_broker: Option<NullLoadOutcome>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum NullLoadOutcome {
-    Measured(NullLoadBaseline),
-    NotMeasured { reason: String },
-}
-
-impl Baseline {
-    pub fn null_load(&self) -> Option<&NullLoadBaseline> {
-        match self.null_broker.as_ref()? {
-            NullLoadOutcome::Measured(measured) => Some(measured),
-            NullLoadOutcome::NotMeasured { .. } => None,
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DiskOutcome {
-    Measured(Box<DiskBaseline>),
-    NotMeasured { reason: String },
-}
-
-impl DiskOutcome {
-    pub fn measured(&self) -> Option<&DiskBaseline> {
-        match self {
-            Self::Measured(disk) => Some(disk),
-            Self::NotMeasured { .. } => None,
-        }
-    }
 }
 
 /// Runs all measurements without a broker. Before each, it calls `now_measuring` with its name, for the progress display. If the disk cannot

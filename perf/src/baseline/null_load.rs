@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use corelog_client::security::Security;
-use serde::Serialize;
+use corelog_report::model::run::NullLoadBaseline;
 
 use crate::input::quantity::Rate;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
@@ -35,17 +35,6 @@ pub struct NullLoad<'a> {
     pub plan: &'a LoadPlan,
     /// One pool for each part of the plan.
     pub payloads: &'a [PayloadPool],
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct NullLoadBaseline {
-    pub producers: u32,
-    pub seconds: f64,
-    /// The rate of acknowledged payload.
-    pub mb_per_s: f64,
-    /// The CPU cost of this process, excluding the null broker's threads.
-    pub client_cpu_s_per_gb: f64,
-    pub null_broker_cpu_s_per_gb: f64,
 }
 
 #[derive(Debug, thiserror::Error)]

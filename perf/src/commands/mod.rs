@@ -13,3 +13,4 @@ pub mod sweep;
 mod tests;
 pub mod unit_costs;
 pub mod worker;
+pub mod workloads;

@@ -4,11 +4,15 @@ use std::path::{Path, PathBuf};
 
 use corelog_client::bootstrap::without_login;
 use corelog_client::security::SecurityArguments;
+use corelog_report::model::AnyReport;
+use corelog_report::model::reproduce::ReproduceReport;
+use corelog_report::model::schema::Schema;
+use corelog_report::store::scripts;
+use corelog_report::store::stored::{StoredError, StoredReport};
+use corelog_report::write::{OccupiedError, check_free};
 
 use crate::input::withheld_login;
-use crate::results::collection::{self, COMMITS, REPRODUCE};
-use crate::results::report::provenance::{HIDDEN, without_secrets};
-use crate::results::report::{OccupiedError, Schema, StoredError, StoredReport, check_free};
+use crate::results::provenance::{HIDDEN, without_secrets};
 use crate::setup::run_flags::{ArgvError, ClientFileUse, RunArgs};
 
 #[derive(clap::Args)]
@@ -78,7 +82,7 @@ pub fn withhold_login_unless_named(arguments: &RerunArgs) {
     if arguments.bootstrap.is_some() {
         return;
     }
-    let argv = collection::command_line(&arguments.report).unwrap_or_default();
+    let argv = scripts::command_line(&arguments.report).unwrap_or_default();
     withheld_login::withhold(match argv.get(1).map(String::as_str) {
         Some("versus") => {
             let line = without_secrets(&argv).join(" ");
@@ -99,9 +103,9 @@ pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {
 
 /// The report's path, and its command line with the new output directory and cluster.
 pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), RerunError> {
-    let report = collection::read(&arguments.report)?;
-    let path = report.path().to_owned();
-    let Some(argv) = collection::command_line(&arguments.report) else {
+    let report = StoredReport::read(&arguments.report)?;
+    let path = report.path.clone();
+    let Some(argv) = scripts::command_line(&arguments.report) else {
         return Err(RerunError::NoCommandLine { path });
     };
     let mut argv = without(argv, &OUTPUT_FLAGS);
@@ -118,14 +122,12 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     }
     // Use the client properties recorded in the report: the properties file may have changed since, or the environment may have named it.
     argv = without(argv, &["--command-property"]);
-    let recorded = report.at("/workload/commandProperties").as_object();
-    for (name, value) in recorded.into_iter().flatten() {
-        argv.extend(
-            value
-                .as_str()
-                .map(|value| format!("--command-property={name}={value}")),
-        );
-    }
+    let recorded = report
+        .report
+        .provenance_and_workload()
+        .into_iter()
+        .flat_map(|(_, workload)| &workload.command_properties);
+    argv.extend(recorded.map(|(name, value)| format!("--command-property={name}={value}")));
     if let Some(out) = &arguments.out {
         argv.extend(["--out".to_owned(), out.display().to_string()]);
     }
@@ -135,12 +137,15 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
 /// The command line that repeats a report of a subcommand such as `versus` or `commits`. None for a single run's report: see `run_again`.
 pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, RerunError> {
     let path = arguments.report.clone();
-    let (report, argv) = match (collection::read(&path), collection::command_line(&path)) {
-        (Ok(report), _) if report.schema() == Schema::RUN => return Ok(None),
+    let (report, argv) = match (StoredReport::read(&path), scripts::command_line(&path)) {
+        (Ok(report), _) if report.schema() == Schema::Run => return Ok(None),
         (Ok(report), Some(argv)) if argv.len() > 1 && !is_script(&argv) => (report, argv),
-        (Ok(report), Some(_)) if report.schema() == REPRODUCE && arguments.bootstrap.is_some() => {
-            let argv = reproduce_command_line(&report);
-            (report, argv)
+        (Ok(ref report), Some(_))
+            if let AnyReport::Reproduce(stored) = &report.report
+                && arguments.bootstrap.is_some() =>
+        {
+            let argv = reproduce_command_line(stored);
+            (report.clone(), argv)
         }
         (_, Some(argv)) if is_script(&argv) => {
             return Err(RerunError::Script {
@@ -189,14 +194,13 @@ fn is_script(argv: &[String]) -> bool {
 }
 
 /// Builds a `corelog-perf reproduce` command line from the report's plan. It is for reports whose stored command line is `scripts/reproduce`.
-fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
-    let number = |pointer| report.at(pointer).as_f64().unwrap_or(0.0);
-    let full_load = match report.at("/full_load") {
-        full_load if full_load.is_null() => "no",
-        _ if report.at("/checks_prediction") == false => "only",
-        _ => "yes",
+fn reproduce_command_line(report: &ReproduceReport) -> Vec<String> {
+    let full_load = match report.full_load {
+        None => "no",
+        Some(_) if !report.checks_prediction => "only",
+        Some(_) => "yes",
     };
-    let (rate, seconds) = (number("/plan/bytes_per_s"), number("/plan/seconds"));
+    let (rate, seconds) = (report.plan.bytes_per_s, report.plan.seconds);
     let line = format!(
         "corelog-perf reproduce --rate={rate:.0}B/s --duration={seconds:.0}s --full-load={full_load}"
     );
@@ -205,7 +209,7 @@ fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
 
 /// The flag that makes the rerun write to `out`. For `commits`, which only has `--json` and creates no directory, this creates `out`.
 fn output_flag(report: &StoredReport, out: &Path) -> Result<[String; 2], RerunError> {
-    if report.schema() != COMMITS {
+    if report.schema() != Schema::Commits {
         return Ok(["--out".to_owned(), out.display().to_string()]);
     }
     check_free(out)?;
@@ -221,6 +225,8 @@ fn output_flag(report: &StoredReport, out: &Path) -> Result<[String; 2], RerunEr
 }
 
 fn on_cluster(mut argv: Vec<String>, arguments: &RerunArgs) -> Vec<String> {
+    // Only the user may give up a topic's records, and a stored report is not the user.
+    argv.retain(|word| word != "--allow-data-loss");
     if let Some(bootstrap) = &arguments.bootstrap {
         argv = without(argv, &CLUSTER_FLAGS);
         argv.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
@@ -256,18 +262,19 @@ pub fn without(argv: Vec<String>, flags: &[&str]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+
     use clap::Parser;
+    use corelog_report::sample;
 
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::results::report::sample;
 
     fn rerun(argv: &[&str], more: &[&str]) -> Result<RunArgs, RerunError> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("report.json");
         let (mut report, _) = sample::report();
         report.provenance.argv = argv.iter().map(ToString::to_string).collect();
-        crate::results::report::write_json(&report, &path).expect("it is written");
+        corelog_report::write::write_json(&report, &path).expect("it is written");
         let rerun = ["corelog-perf", "rerun"]
             .map(ToString::to_string)
             .into_iter();
@@ -288,7 +295,7 @@ mod tests {
         let flag = format!("--command-config={}", file.display());
         report.provenance.argv = vec!["corelog-perf".to_owned(), "run".to_owned(), flag];
         report.workload.command_properties = [("linger.ms".to_owned(), "20".to_owned())].into();
-        crate::results::report::write_json(&report, &path).expect("it is written");
+        corelog_report::write::write_json(&report, &path).expect("it is written");
         let arguments = RerunArgs {
             report: path,
             out: None,

@@ -4,15 +4,21 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
+use corelog_report::analysis::compare::selection::Selection;
+use corelog_report::document::View;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::comparison::Comparison;
+use corelog_report::model::schema::Schema;
+use corelog_report::sample;
+use corelog_report::store::collection::{self, Collection};
+use corelog_report::write::write_json;
 use serde_json::json;
 
 use super::{reproduce, rerun, sizing};
 use crate::cli::{Cli, Command};
-use crate::output::columns::Columns;
-use crate::results::collection::{self, Collection};
-use crate::results::compare::{self, Comparison, Selection};
-use crate::results::report::{sample, write_json};
 
+const STORED_LOAD: &str =
+    "--ingest 200MB/s --retention 1d --disk-space 20TB --cores 16 --memory 64GB";
 const REPRODUCE: &str = "2026-12-29-reproduce";
 const VERSUS: &str = "2026-12-30-versus-kafka-headline-cloud";
 
@@ -66,10 +72,7 @@ fn compare(paths: &[&Path], selection: Selection<'_>) -> Result<Comparison, Stri
     let compared =
         Comparison::select(&arguments, selection, false).map_err(|error| error.to_string())?;
     assert!(!compared.rows.is_empty(), "{paths:?}");
-    assert!(
-        compare::page(&compared).contains("<table")
-            && !compare::text(&compared, Columns::WIDE).is_empty()
-    );
+    assert!(compared.html("").contains("<table") && !compared.text(Columns::WIDE).is_empty());
     Ok(compared)
 }
 
@@ -88,7 +91,7 @@ fn rerun(path: &Path, flags: &str) -> Result<String, String> {
 fn commits_report(directory: &Path) -> PathBuf {
     let path = directory.join("report.json");
     let report = json!({
-        "schema": collection::COMMITS.name, "schema_version": 1, "complete": true, "argv": ["corelog-perf", "commits", "--json", "old.json"],
+        "schema": "corelog-perf-commits", "schema_version": 1, "complete": true, "argv": ["corelog-perf", "commits", "--json", "old.json"],
         "commits_per_s": 1000.0, "latency": {"p99_ms": 2.0}
     });
     write_json(&report, &path).unwrap();
@@ -240,14 +243,9 @@ fn reproduce_takes_the_unit_costs_of_each_report_that_has_them() {
         stored(REPRODUCE).join("report.json"),
         directory.path().to_owned(),
     ] {
-        assert!(
-            reproduce::UnitCosts::read(&path)
-                .unwrap()
-                .produce_cpu_s_per_gb
-                > 0.0
-        );
+        assert!(reproduce::costs::read(&path).unwrap().produce_cpu_s_per_gb > 0.0);
     }
-    assert!(reproduce::UnitCosts::read(&stored(VERSUS)).is_err());
+    assert!(reproduce::costs::read(&stored(VERSUS)).is_err());
 }
 
 #[test]
@@ -264,4 +262,104 @@ fn json_of_another_kind_beside_a_report_is_left_out() {
     )
     .unwrap();
     assert!(size(directory.path()).is_ok());
+}
+
+/// Every report that the repository stores, with each case of a series.
+fn stored_cases() -> Vec<(PathBuf, Option<String>)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let folders = ["results", "tests/releases/reports"]
+        .map(|folder| fs::read_dir(root.join(folder)).unwrap());
+    let mut paths = Vec::from_iter(
+        folders
+            .into_iter()
+            .flatten()
+            .map(|entry| entry.unwrap().path()),
+    );
+    paths.retain(|path| path.is_dir());
+    paths.sort();
+    let cases = |path: PathBuf| match Collection::open(&path) {
+        Ok(opened) if opened.is(Schema::Series) => Vec::from_iter(
+            opened
+                .cases
+                .into_iter()
+                .map(|case| (path.clone(), Some(case.name))),
+        ),
+        _ => vec![(path, None)],
+    };
+    paths.into_iter().flat_map(cases).collect()
+}
+
+/// The broker count of each side, then each step's limits and checks, then the verdicts.
+fn conclusions(path: &Path, case: Option<&str>) -> String {
+    let case_flag = case.map_or_default(|case| format!("--case {case}"));
+    let flags = format!(
+        "corelog-perf size --from {} {case_flag} {STORED_LOAD}",
+        path.display()
+    );
+    let Command::Size(arguments) = Cli::try_parse_from(flags.split_whitespace())
+        .unwrap()
+        .command
+    else {
+        panic!("another command");
+    };
+    let mut words = Vec::new();
+    if let Ok(sizing) = sizing::size(&arguments) {
+        let json = serde_json::to_value(sizing).unwrap();
+        let sides = json["sides"].as_array().map_or(vec![&json], |sides| {
+            sides.iter().map(|side| &side["sizing"]).collect()
+        });
+        words.extend(
+            sides
+                .iter()
+                .map(|side| format!("{}:{}", side["answer"]["brokers_needed"], side["binding"])),
+        );
+    }
+    let (path, selection) = (path.display().to_string(), Selection { case, side: None });
+    let compared = Comparison::select(std::slice::from_ref(&path), selection, false)
+        .or_else(|_| Comparison::select(&[path.clone(), path], selection, false));
+    if let Ok(compared) = compared {
+        let json = serde_json::to_value(compared).unwrap();
+        let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
+        let checks = list(&json["sides"])
+            .into_iter()
+            .flat_map(|side| list(&side["checks"]));
+        words.extend(
+            checks.map(|step| format!("{}{}", step["limits"], step["sustainable"]["passed"])),
+        );
+        let verdicts = list(&json["rows"])
+            .into_iter()
+            .map(|row| row["cells"][1]["against_first"]["verdict"].clone());
+        words.push(
+            verdicts
+                .map(|verdict| match verdict.as_str() {
+                    Some("better") => '+',
+                    Some("worse") => '-',
+                    Some("within_spread" | "equal") => '=',
+                    _ => '?',
+                })
+                .collect(),
+        );
+    }
+    words.join(" ").replace('"', "")
+}
+
+/// The first list was made with the program as it was before reports had one model. Update a line
+/// only for an intended change, with `CORELOG_UPDATE_DOCS=1`.
+#[test]
+fn every_stored_report_gives_the_same_verdicts_and_broker_counts() {
+    let line = |(path, case): (PathBuf, Option<String>)| {
+        let name = path.file_name().unwrap().display();
+        let line = format!(
+            "{name} {} {}",
+            case.as_deref().unwrap_or("-"),
+            conclusions(&path, case.as_deref())
+        );
+        format!("{}\n", line.trim_end())
+    };
+    let found = String::from_iter(stored_cases().into_iter().map(line));
+    let path = stored("conclusions.txt");
+    if std::env::var_os("CORELOG_UPDATE_DOCS").is_some() {
+        fs::write(&path, &found).unwrap();
+    }
+    assert_eq!(found, fs::read_to_string(path).unwrap());
 }

@@ -2,8 +2,7 @@
 
 pub mod bootstrap;
 pub mod settings_file;
-pub mod text_file;
 
 pub use corelog_perf_engine::input::{
-    interrupt, quantity, replay_from, spelling, withheld_login, yaml,
+    interrupt, quantity, replay_from, spelling, text_file, withheld_login, yaml,
 };

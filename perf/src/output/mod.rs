@@ -1,8 +1,7 @@
-//! Building blocks for output: text tables, HTML pages, charts and the progress bar.
+//! What the terminal shows besides a report: the progress bar and escaped text.
 
-pub mod columns;
 pub mod escape;
-pub mod page;
+
 pub mod progress;
 
 pub use corelog_perf_engine::plural;

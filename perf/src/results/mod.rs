@@ -1,8 +1,4 @@
-//! The results of a run: outages, the report in each format, the rate search and comparisons.
+//! What a run adds to its report besides the measurements: its provenance and the rate search.
 
-pub mod collection;
-pub mod compare;
-pub mod outage;
-pub mod ramp;
-pub mod report;
+pub mod provenance;
 pub mod search;

@@ -2,7 +2,8 @@
 
 pub mod command_config;
 pub mod driver;
-pub mod fail_on;
+
+pub mod load_file;
 pub mod offer;
 pub mod plan;
 pub mod run_flags;

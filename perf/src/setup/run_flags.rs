@@ -8,14 +8,15 @@ use std::time::Duration;
 use clap::{Args, Parser, ValueEnum};
 use corelog_client::bootstrap::without_login;
 use corelog_client::security::{SecurityArguments, without_quoted_secret};
+use corelog_report::analysis::conditions::FailOn;
+use corelog_report::model::run::Hold;
 
 use crate::input::quantity::{self, Bytes};
 use crate::input::replay_from::ReplayFrom;
 use crate::kafka::compression::Compression;
 use crate::load::keys::KeyDistributor;
 use crate::probe::broker_metrics::MetricsUrl;
-use crate::setup::fail_on::FailOn;
-use crate::setup::offer::{Hold, RateTerm};
+use crate::setup::offer::RateTerm;
 use crate::setup::workload;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -99,7 +100,7 @@ pub struct RunArgs {
     /// Set for the warm-up rounds of `versus`, to drop the backlog of a workload file
     #[arg(skip)]
     pub skip_backlog: bool,
-    /// A built-in workload, or an OpenMessaging Benchmark workload file (a path that ends in .yaml or .yml, or contains a '/')
+    /// A built-in workload, a load file or an OpenMessaging Benchmark workload file (a path that ends in .yaml or .yml, or contains a '/')
     #[arg(default_value = workload::DEFAULT)]
     pub workload: String,
     /// OpenMessaging Benchmark driver file for Kafka or Redpanda, with cluster, topic, producer and consumer configs. Configs that
@@ -127,7 +128,7 @@ pub struct RunArgs {
     #[arg(help_heading = OFFERED, long)]
     pub saturate: bool,
     /// Condition for a search: keep-up (no growing backlog), or also a limit on p50, p90, p99, p99.9 or max latency, such as
-    /// p99:10ms [default: keep-up]
+    /// p99:10ms, or e2e-p99:20ms from end to end [default: keep-up]
     #[arg(help_heading = OFFERED, long, value_name = "keep-up|QUANTILE:TIME")]
     pub hold: Option<Hold>,
     /// Duration of each search trial; the final rate is then measured for --duration [default: 5s, or --duration if that is shorter]
@@ -161,6 +162,10 @@ pub struct RunArgs {
     /// topic]
     #[arg(help_heading = CLUSTER, long)]
     pub topic: Option<String>,
+    /// Produce to --topic even if it has an application's records. Retention and compaction may then
+    /// delete those, and its consumers get the load's records
+    #[arg(help_heading = CLUSTER, long, requires = "topic")]
+    pub allow_data_loss: bool,
     /// Config of the created topics, such as flush.messages=1; may be repeated
     #[arg(help_heading = CLUSTER, long = "topic-config", value_name = "NAME=VALUE", value_parser = name_and_value)]
     pub topic_settings: Vec<(String, String)>,

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::disk::DiskError;
 use super::ring::AlignedBuffer;
@@ -26,7 +26,8 @@ const SYNCED_EVERY_BYTES: usize = 256 * 1024;
 const AT_LEAST: Duration = Duration::from_secs(1);
 
 /// The latency of small appends at a fixed rate, without a broker. It is a lower bound: only latency above it is caused by the broker.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct PacedAppends {
     pub append_bytes: usize,
     pub appends_per_s: u64,

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::appends::PacedAppends;
 use super::ring::AlignedBuffer;
@@ -43,7 +43,8 @@ pub enum DiskError {
     },
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct DiskBaseline {
     pub directory: PathBuf,
     /// False if the file system does not support O_DIRECT. The results then measure the page cache.
@@ -61,7 +62,8 @@ pub struct DiskBaseline {
     pub appends: PacedAppends,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct TransferRate {
     pub block_bytes: usize,
     pub depth: usize,

@@ -3,14 +3,15 @@
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use corelog_base::record::crc;
 
 const COPY_BYTES: usize = 64 * 1024 * 1024;
 const CRC_BYTES: usize = 1024 * 1024;
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MemoryBaseline {
     pub memcpy_gb_per_s: f64,
     pub crc32c_gb_per_s: f64,

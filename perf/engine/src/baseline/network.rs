@@ -5,20 +5,22 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::probe::cpu::this_process_cpu_seconds;
 
 const SEND_BYTES: usize = 1024 * 1024;
 const STREAM_COUNTS: [usize; 2] = [1, 2];
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct NetworkBaseline {
     pub congestion_control: String,
     pub streams: Vec<StreamRate>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct StreamRate {
     pub streams: usize,
     pub mb_per_s: f64,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::disk::DiskError;
 use super::scratch_file::ScratchFile;
@@ -19,7 +19,8 @@ const BLOCK_BYTES: usize = 512 * 1024;
 const DEPTH: usize = 4;
 const FILE_BYTES_MAX: u64 = 8 << 30;
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct SustainedWrite {
     pub block_bytes: usize,
     pub depth: usize,
@@ -32,7 +33,8 @@ pub struct SustainedWrite {
     pub disks: Vec<DiskWrite>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct DiskWrite {
     pub directory: PathBuf,
     pub device: Option<String>,

@@ -7,16 +7,17 @@ use std::sync::{Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::disk::DiskError;
 use super::ring::{self, AlignedBuffer};
 use crate::probe::histogram::LatencyHistogram;
 
 /// How a measurement keeps several operations in flight.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Method {
+    #[default]
     IoUring,
     /// One thread for each operation, as in a broker with `io.backend=epoll`.
     Threads,

@@ -4,6 +4,7 @@ pub mod interrupt;
 pub mod quantity;
 pub mod replay_from;
 pub mod spelling;
+pub mod text_file;
 mod units;
 pub mod withheld_login;
 pub mod yaml;

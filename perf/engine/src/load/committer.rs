@@ -101,7 +101,8 @@ pub struct CommitterResult {
 }
 
 /// Compares the groups' stored offsets with the acknowledged commits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 pub struct CommitsAudit {
     pub groups: u64,
     pub offsets: u64,

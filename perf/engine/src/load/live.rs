@@ -63,6 +63,7 @@ pub struct Interval {
 
 /// An interval's failures, counted by Kafka error name or other cause.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Failures {
     /// Records that failed.
     pub errors: BTreeMap<String, u64>,
@@ -71,7 +72,6 @@ pub struct Failures {
     /// The consumers' failed fetches and connections.
     pub consumer_errors: BTreeMap<String, u64>,
     /// Requests that consumers repeated while a leader or coordinator moved.
-    #[serde(default)]
     pub consumer_retries: BTreeMap<String, u64>,
 }
 

@@ -1,13 +1,14 @@
 //! The timeline of a load step: its rates and latencies, second by second.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
 use crate::load::thread_group::Sample;
 
 /// The rates and latencies in one second of a load step. An entry may be shorter at the end of the step, or where its `LoadStage` changes.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Second {
     /// When this entry begins, counted from the start of the load step, including the warm-up.
     pub at_s: f64,

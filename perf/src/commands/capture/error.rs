@@ -1,9 +1,9 @@
 //! Why there is no capture.
 
 use corelog_client::security::SecurityConfigError;
+use corelog_report::write::{OccupiedError, WriteError};
 
 use crate::kafka::client::error::ClientError;
-use crate::results::report::{OccupiedError, WriteError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum CaptureError {

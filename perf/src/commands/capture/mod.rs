@@ -1,35 +1,37 @@
 //! `corelog-perf capture`: reads the workload of a running cluster, for `size --load` and `run`.
 //!
-//! Owns: the flags, the timing of the rounds, the files, and the reduction of topics to classes.
+//! Owns: the flags, the timing of the rounds, and the files.
 //! Must never: write the cluster's address or a credential to a file.
 
-mod classes;
 mod error;
 mod flags;
+mod load_file;
 #[cfg(test)]
 mod tests;
 mod text;
-mod workload_file;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use corelog_perf_engine::capture::{Capture, Observer};
+use corelog_report::document::columns::Columns;
+use corelog_report::write::{
+    check_free, default_directory, make_directory, write_json, write_text,
+};
 use corelog_sizing::notation::{bytes, number};
 use rand::seq::SliceRandom;
 
 use self::error::CaptureError;
-pub use self::flags::CaptureArgs;
-pub use self::text::text;
 use crate::input::interrupt::Interrupt;
-use crate::output::columns::Columns;
 use crate::output::plural::counted;
 use crate::output::progress::{Extent, Progress};
-use crate::results::report::provenance::WithTool;
-use crate::results::report::{
-    check_free, default_directory, make_directory, write_json, write_text,
-};
+use crate::results::provenance::WithTool;
 
+pub use self::flags::CaptureArgs;
+pub use self::load_file::text as load_file_text;
+pub use self::text::text;
+use crate::setup::load_file::NAME_IN_CAPTURE;
+use crate::setup::workload::Replay;
 /// A short capture has shorter rounds, so that it has this many.
 const ROUNDS_MIN: u32 = 6;
 const ROUND_MAX: Duration = Duration::from_secs(5);
@@ -115,10 +117,10 @@ fn anonymize(capture: &mut Capture) {
 }
 
 fn write(capture: &mut Capture, directory: &Path) -> Result<(), CaptureError> {
-    let workload = workload_file::of(capture);
-    capture.warnings.extend(workload.warnings);
+    let replay = Replay::of(capture);
+    capture.warnings.extend(replay.warnings);
     write_json(&WithTool::new(&*capture), &directory.join("capture.json"))?;
-    write_text(&workload.text, &directory.join("workload.yaml"))?;
+    write_text(&load_file::text(capture), &directory.join(NAME_IN_CAPTURE))?;
     Ok(write_text(
         &text(capture, Columns::OF_A_FILE),
         &directory.join("capture.txt"),
@@ -130,7 +132,7 @@ pub fn next_steps(directory: &Path) -> String {
     let directory = directory.to_string_lossy();
     let quoted = shlex::try_quote(&directory).unwrap_or_default();
     format!(
-        "Size it:   corelog-perf size --load {quoted} --disk-space SIZE\n\
-         Replay it: corelog-perf run {quoted}/workload.yaml --bootstrap TEST:PORT\n"
+        "Size it:   corelog-perf size --load {quoted}/{NAME_IN_CAPTURE} --disk-space SIZE\n\
+         Replay it: corelog-perf run {quoted}/{NAME_IN_CAPTURE} --bootstrap TEST:PORT\n"
     )
 }

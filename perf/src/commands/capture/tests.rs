@@ -1,9 +1,9 @@
 use corelog_perf_engine::capture::{Capture, CapturedTopic, RecordSize, Traffic};
+use corelog_report::document::columns::Columns;
 
-use super::{anonymize, classes, text, workload_file};
+use super::{anonymize, load_file, text};
 use crate::input::quantity::Rate;
 use crate::load::producer::frame::Acks;
-use crate::output::columns::Columns;
 use crate::setup::plan::{LoadPlan, PlanError};
 use crate::setup::run_flags::RunArgs;
 
@@ -54,7 +54,7 @@ fn plan_of(text: &str, flags: &str) -> Result<LoadPlan, PlanError> {
 }
 
 fn plan(capture: &Capture, flags: &str) -> LoadPlan {
-    plan_of(&workload_file::of(capture).text, flags).unwrap()
+    plan_of(&load_file::text(capture), flags).unwrap()
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn many_topics_become_few_classes_with_the_same_totals() {
     });
     let capture = capture(topics.chain([unknown()]));
     let plan = plan(&capture, "");
-    assert_eq!(plan.classes.len(), classes::CLASSES_MAX + 1);
+    assert_eq!(plan.classes.len(), 9);
     assert_eq!(plan.total(|class| class.partitions), 201 * 4);
     let assert_kept = |replayed: f64, of: fn(&Traffic) -> Option<f64>| {
         let captured: f64 = capture
@@ -136,12 +136,36 @@ fn flags_override_the_assumptions_but_a_transaction_keeps_acks_all() {
 fn records_too_small_for_a_stamp_are_joined_with_a_warning() {
     let capture = capture([topic(3_000.0, 6.0, 30.0)]);
     assert_eq!(plan(&capture, "").class_records_per_s, 1_000.0);
-    assert!(workload_file::of(&capture).warnings[0].contains("3 times fewer records"));
+    assert!(plan(&capture, "").notices()[0].contains("3 times fewer records"));
 }
 
 #[test]
-fn an_invalid_class_is_refused_by_its_key() {
-    let valid = workload_file::of(&capture([topic(100.0, 100.0, 2.0)])).text;
+fn a_file_with_classes_gives_the_same_plan_and_an_invalid_class_is_refused_by_its_key() {
+    // As release 0.5.0 wrote it.
+    let valid = r#"name: replay
+warmupDurationMinutes: 0.1
+testDurationMinutes: 1
+classes:
+  - name: "private-0"
+    topics: 1
+    partitionsPerTopic: 4
+    replicationFactor: 3
+    producerRate: 100.0
+    messageSizeDistribution: {"100-100":10000000}
+    keyDistributor: "NO_KEY"
+    recordsPerBatch: 2.0
+    batchesPerBurst: 1.0
+    producersPerTopic: 1
+    subscriptionsPerTopic: 1
+    consumerPerSubscription: 1
+    producerConfig: {"batch.size":1000000,"compression.type":"none","enable.idempotence":false,"max.request.size":1}
+    partitionWeights: [25.0,25.0,25.0,25.0]
+"#;
+    let now = plan(&capture([topic(100.0, 100.0, 2.0)]), "");
+    assert_eq!(
+        format!("{:?}", plan_of(valid, "").unwrap()),
+        format!("{now:?}")
+    );
     for (from, to, words) in [
         (
             "recordsPerBatch: 2.0",
@@ -174,7 +198,7 @@ fn an_invalid_class_is_refused_by_its_key() {
 fn the_summary_shows_no_unknown_as_zero_and_no_name_once_anonymized() {
     let mut capture = capture([topic(100.0, 100.0, 2.0), unknown()]);
     anonymize(&mut capture);
-    let shown = text(&capture, Columns::WIDE) + &workload_file::of(&capture).text;
+    let shown = text(&capture, Columns::WIDE) + &load_file::text(&capture);
     assert!(
         shown.contains("at least 10 KB/s") && shown.contains("one replica: unknown"),
         "{shown}"

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use corelog_perf_engine::capture::{Capture, CapturedTopic};
+use corelog_report::document::columns::{Column, Columns};
 use corelog_sizing::notation::{bytes, bytes_per_s, count, number, seconds};
 
-use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 
 const TOPICS_SHOWN_MAX: usize = 15;

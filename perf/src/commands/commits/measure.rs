@@ -6,11 +6,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use corelog_report::model::commits::{
+    CommitsDurability, CommitsLoad, CommitsReport, CommitsSecond,
+};
+use corelog_report::model::run::{Broker, Loop, syncs_before_ack};
+use corelog_report::model::schema::{SCHEMA_VERSION, Schema};
+
 use super::error::CommitsError;
 use super::flags::CommitsArgs;
-use super::report::{
-    CommitsDurability, CommitsLoad, CommitsReport, CommitsSecond, SCHEMA, SCHEMA_VERSION,
-};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::{Cluster, Settings};
@@ -23,8 +26,9 @@ use crate::load::committer::{
 use crate::output::progress::{Extent, Progress};
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::provenance::{Broker, Machine, Tool, unix_ms_now, without_secrets};
-use crate::results::report::{Loop, syncs_before_ack};
+use crate::results::provenance::{
+    broker_of, read_configs, this_machine, this_tool, unix_ms_now, without_secrets,
+};
 use crate::setup::run_flags::RunArgs;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -130,13 +134,13 @@ pub fn measure(
     let broker_cores = cpu.broker.as_ref().map(|used| used.cpu_s / watched_s);
     let commits_per_s = merged.commits as f64 / measured_s;
     Ok(CommitsReport {
-        schema: SCHEMA,
+        schema: Schema::Commits.name().to_owned(),
         schema_version: SCHEMA_VERSION,
         complete: !interrupt.is_asked(),
         started_unix_ms,
         argv: without_secrets(&arguments.argv),
-        tool: Tool::this(),
-        machine: Machine::this(),
+        tool: this_tool(),
+        machine: this_machine(),
         durability: durability(&cluster),
         broker: broker(&cluster)?,
         load: CommitsLoad {
@@ -300,8 +304,8 @@ fn run_arguments(arguments: &CommitsArgs) -> Result<RunArgs, CommitsError> {
 
 fn broker(cluster: &Cluster) -> Result<Broker, ClientError> {
     let brokers = cluster.brokers()?;
-    let mut broker = Broker::new(cluster.bootstrap(), &brokers, &[]);
-    broker.read_configs(cluster, &brokers);
+    let mut broker = broker_of(cluster.bootstrap(), &brokers, &[]);
+    read_configs(&mut broker, cluster, &brokers);
     broker.topic_settings = cluster.topic_settings(OFFSETS_TOPIC).ok();
     Ok(broker)
 }
@@ -319,7 +323,7 @@ fn durability(cluster: &Cluster) -> CommitsDurability {
     let has_one_replica = replication_factor.as_deref() == Some("1")
         || topic.as_ref().is_some_and(|topic| topic.brokers.is_empty());
     CommitsDurability {
-        topic: OFFSETS_TOPIC,
+        topic: OFFSETS_TOPIC.to_owned(),
         partitions: topic.map(|topic| topic.leaders.len()),
         replication_factor,
         min_insync_replicas: setting(&of_topic, "min.insync.replicas"),

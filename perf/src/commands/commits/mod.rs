@@ -5,9 +5,6 @@
 mod error;
 mod flags;
 mod measure;
-mod report;
-mod text;
 
 pub use self::flags::CommitsArgs;
 pub use self::measure::measure;
-pub use self::text::text;

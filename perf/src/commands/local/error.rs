@@ -3,11 +3,11 @@
 use std::io;
 use std::path::PathBuf;
 
+use corelog_report::write::WriteError;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::run::RunError;
 use crate::commands::sizing::SizeError;
-use crate::results::report::WriteError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LocalError {

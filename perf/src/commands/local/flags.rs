@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, Parser, value_parser};
+use corelog_report::write::check_free;
 
 use super::error::LocalError;
 use crate::commands::run::RunError;
-use crate::results::report::check_free;
 use crate::setup::run_flags::{RunArgs, name_and_value};
 use crate::setup::workload;
 

@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use procfs::{FromRead, ProcessCGroup, ProcessCGroups};
+use procfs::FromRead;
+use procfs::{ProcessCGroup, ProcessCGroups};
 
-use crate::results::report::provenance::Machine;
+use crate::results::provenance::this_machine;
 
 /// The machine's memory or, if that is lower, the lowest memory limit of this process's cgroup and its ancestors.
 pub fn limit_bytes() -> u64 {
@@ -15,7 +16,7 @@ pub fn limit_bytes() -> u64 {
         .flatten()
         .flat_map(limit_files)
         .filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok())
-        .fold(Machine::this().memory_bytes, u64::min)
+        .fold(this_machine().memory_bytes, u64::min)
 }
 
 /// The files with the memory limits of a cgroup and its ancestors.

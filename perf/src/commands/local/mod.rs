@@ -16,17 +16,19 @@ mod supervisor;
 
 use std::path::Path;
 
-pub use self::error::LocalError;
-pub use self::flags::{LocalArgs, SUBCOMMAND};
-pub use self::supervisor::supervise;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::run::Report;
+use corelog_report::write::write_text;
 
 use self::cluster::TemporaryCluster;
 use crate::commands::run::{self, Finished};
 use crate::commands::sizing;
 use crate::input::interrupt::Interrupt;
-use crate::output::columns::Columns;
 use crate::output::plural::counted;
-use crate::results::report::{Report, write_text};
+
+pub use self::error::LocalError;
+pub use self::flags::{LocalArgs, SUBCOMMAND};
+pub use self::supervisor::supervise;
 
 /// The result of a run whose brokers have been removed.
 pub struct LocalRun {

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use corelog_report::document::columns::{Column, Columns};
+use corelog_report::model::run::{AuditOutcome, Limit, Loop, Report, StepReport};
+use corelog_report::notation::number;
+
 use crate::commands::sizing::REFERENCE_FLAGS;
-use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
-use crate::results::report::{AuditOutcome, Limit, Loop, Report, StepReport, number};
 
 /// Formats the summary of a complete run that did not fail its audit. `brokers` is the sizing's result, as text.
 pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) -> String {
@@ -165,8 +167,10 @@ fn warning(report: &Report) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+
+    use corelog_report::sample;
+
     use super::*;
-    use crate::results::report::sample;
 
     fn summary(report: &Report) -> String {
         text(

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use corelog_client::security::SecurityConfigError;
 
+use corelog_report::write::{OccupiedError, WriteError};
+
 use crate::kafka::client::error::ClientError;
 use crate::probe::broker_metrics::MetricsError;
-use crate::results::report::{OccupiedError, WriteError};
 
 /// An error that prevents `reproduce` from writing any report.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +46,7 @@ pub enum StepError {
     #[error("a load failed or reached its time limit while {0}")]
     LoadEnded(String),
     #[error("the load on {topic} failed: {reason}")]
-    Load { topic: &'static str, reason: String },
+    Load { topic: String, reason: String },
     #[error("{flag} for brokers {brokers} {reason}; see commands.log")]
     Command {
         flag: &'static str,

@@ -9,7 +9,7 @@ use corelog_client::security::SecurityArguments;
 use crate::commands::worker::REPRODUCE_PREFIX;
 use crate::input::{bootstrap, quantity};
 use crate::probe::broker_metrics::MetricsUrl;
-use crate::results::report::provenance::{HIDDEN, without_secret};
+use crate::results::provenance::{HIDDEN, without_secret};
 use crate::setup::run_flags::RunArgs;
 
 const RATE_BYTES_PER_S_MIN: u64 = 1_000_000;

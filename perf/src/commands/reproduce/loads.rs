@@ -3,11 +3,14 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 
+use corelog_report::model::reproduce::{
+    BATCH_BYTES, MESSAGE_BYTES, Plan, REPLICATION_FACTOR, TopicPlan,
+};
+use corelog_report::model::run::Report;
+
 use super::flags::ReproduceArgs;
-use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan, REPLICATION_FACTOR, TopicPlan};
 use crate::commands::run::run_unwritten;
 use crate::input::interrupt::Interrupt;
-use crate::results::report::Report;
 use crate::setup::run_flags::{Embedding, RunArgs};
 
 type Outcome = Result<Report, String>;
@@ -15,7 +18,7 @@ type Outcome = Result<Report, String>;
 #[derive(Default)]
 pub struct Loads {
     embedding: Embedding,
-    runs: Vec<(&'static str, JoinHandle<Outcome>)>,
+    runs: Vec<(String, JoinHandle<Outcome>)>,
 }
 
 impl Loads {
@@ -44,7 +47,7 @@ impl Loads {
                 let finished = run_unwritten(&arguments, &interrupt);
                 Ok(finished.map_err(|error| error.to_string())?.report)
             };
-            (topic.label, thread::spawn(run))
+            (topic.label.clone(), thread::spawn(run))
         };
         let runs = plan.topics.iter().map(start).collect();
         Self { embedding, runs }
@@ -55,9 +58,9 @@ impl Loads {
     }
 
     /// Ends the loads and waits for their audits, which check that no acknowledged record was lost.
-    pub fn end(self) -> Vec<(&'static str, Outcome)> {
+    pub fn end(self) -> Vec<(String, Outcome)> {
         self.embedding.ends_load.store(true, Relaxed);
-        let join = |(label, run): (&'static str, JoinHandle<Outcome>)| {
+        let join = |(label, run): (String, JoinHandle<Outcome>)| {
             // Turn a panic into an error instead of propagating it, because the killed brokers must still be restarted.
             (
                 label,

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use corelog_report::model::reproduce::{BrokerLoad, BrokerLoads};
+
 use super::error::StepError;
-use super::report::{BrokerLoad, BrokerLoads};
 use super::survey::Survey;
 use crate::kafka::client::connection::security;
 use crate::kafka::client::placement::replica_bytes;

@@ -6,8 +6,7 @@
 //! host; it kills and restarts brokers only through the caller's commands. Runs on: the main thread, and a thread for each topic's run.
 //! After a crash: its topics remain, and killed brokers stay down.
 
-mod checks;
-mod costs;
+pub mod costs;
 mod error;
 mod faults;
 mod flags;
@@ -15,37 +14,28 @@ mod full_load;
 mod loads;
 mod meter;
 pub mod one_broker;
-mod plan;
 mod prediction;
-mod render;
-mod report;
 mod restarts;
-mod section;
-mod sections;
-mod shortfall;
 mod sizings;
 mod steps;
 mod survey;
 #[cfg(test)]
 mod tests;
-mod units;
-mod verdict;
 
 use std::path::PathBuf;
 
-pub use self::flags::ReproduceArgs;
-pub use self::render::terminal_text;
+use corelog_report::analysis::reproduce::{checks, verdict};
+use corelog_report::model::reproduce::ReproduceReport;
+use corelog_report::write::{check_free, default_directory, make_directory, write_files};
 
-pub use self::costs::UnitCosts;
 use self::error::ReproduceError;
 use self::full_load::earlier::Earlier;
-use self::report::ReproduceReport;
 use self::steps::Steps;
 use self::survey::Survey;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::SecurityScope;
-use crate::output::columns::Columns;
-use crate::results::report::{check_free, default_directory, make_directory, write_files};
+
+pub use self::flags::ReproduceArgs;
 
 /// Runs `reproduce`. Returns the report and its directory, or None with `--check`. Once the initial checks pass, even a run that stops
 /// early has a report.
@@ -58,11 +48,7 @@ pub fn run(
         .clone()
         .unwrap_or_else(|| default_directory("reproduce"));
     check_free(&directory)?;
-    let earlier_costs = flags
-        .unit_costs
-        .as_deref()
-        .map(UnitCosts::read)
-        .transpose()?;
+    let earlier_costs = flags.unit_costs.as_deref().map(costs::read).transpose()?;
     let earlier_full_load = flags
         .full_load_from
         .as_deref()
@@ -86,8 +72,7 @@ pub fn run(
     let steps = Steps::new(flags, &survey, &directory, interrupt);
     let mut report = steps.run(earlier_costs, earlier_full_load);
     checks::judge(&mut report);
-    report.verdict = verdict::of(&report);
-    let text = render::text(&report, Columns::OF_A_FILE);
-    write_files(&report, &text, &render::page(&report), &directory)?;
+    report.verdict = verdict::of(&report, sizings::reference_advice());
+    write_files(&report, &report, &report.provenance.tool, &directory)?;
     Ok(Some((report, directory)))
 }

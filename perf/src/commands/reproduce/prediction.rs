@@ -3,11 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use corelog_report::model::reproduce::{BrokerLoad, BrokerLoads, Plan, UnitCosts};
 use corelog_sizing::catch_up;
-
-use super::costs::UnitCosts;
-use super::plan::Plan;
-use super::report::{BrokerLoad, BrokerLoads};
 
 /// The leader of each partition of each topic, in the plan's order.
 pub type Leaders = Vec<Vec<i32>>;

@@ -1,16 +1,16 @@
-//! Calls `corelog-perf size` through its flags and its JSON, to get its sizing example (`--reference`) and the brokers needed for 1 GB/s.
+//! Calls `corelog-perf size` through its flags, to get its sizing example (`--reference`) and the brokers needed for 1 GB/s.
 
 use std::path::Path;
 
 use clap::Parser;
-use corelog_sizing::defaults::UTILISATION_MAX;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use corelog_report::model::reproduce::{
+    Advice, BATCH_BYTES, BrokerCounts, REFERENCE_BROKER_BYTES_PER_S, REPLICATION_FACTOR,
+    ReferenceLine, UnitCosts,
+};
+use corelog_sizing::estimate::Estimate;
+use corelog_sizing::walkthrough::Walkthrough;
 
-use super::costs::UnitCosts;
-use super::full_load::report::BrokerCounts;
-use super::plan::{BATCH_BYTES, REFERENCE_BROKER_BYTES_PER_S, REPLICATION_FACTOR};
-use crate::commands::sizing::{self, SizeArgs};
+use crate::commands::sizing::{self, SizeArgs, Sizing};
 
 #[derive(Parser)]
 struct CommandLine {
@@ -18,64 +18,42 @@ struct CommandLine {
     flags: SizeArgs,
 }
 
-/// The two counts with which every report of `reproduce` leads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Advice {
-    /// Enough if every broker may be fully used, and none fails.
-    pub lower_bound: u64,
-    /// What `size` recommends.
-    pub to_buy: u64,
-}
-
-impl Advice {
-    /// Reads the JSON of `size`.
-    pub fn of(sizing: &Value) -> Option<Self> {
-        Some(Self {
-            lower_bound: sizing["brokers"]["at_full"].as_u64()?,
-            to_buy: sizing["answer"]["brokers_needed"].as_u64()?,
-        })
-    }
-
-    /// `premise` says which brokers the counts are for.
-    pub fn sentence(self, premise: &str) -> String {
-        format!(
-            "{premise}, 1 GB/s needs at least {} brokers. Buy {}, which stay within {UTILISATION_MAX} after the loss of a broker or a rack.",
-            self.lower_bound, self.to_buy
-        )
-    }
-}
-
 /// The counts of the reference estimate, which assumes brokers that write 500 MB/s.
 pub fn reference_advice() -> Option<Advice> {
-    let sizing = size(vec!["--reference".to_owned()]).ok()?;
+    let reference = reference(None).ok()?;
     Some(Advice {
-        lower_bound: sizing["text"]["brokers"]["at_full"].as_u64()?,
-        to_buy: sizing["brokers_of_size"].as_u64()?,
+        lower_bound: reference.text.brokers.at_full,
+        to_buy: reference.brokers_of_size,
     })
 }
 
 /// The counts for the reference load on the brokers of a report, and the warnings of `size`. None
 /// if `size` refuses the report.
 pub fn measured_advice(report: &Path) -> Option<(Advice, Vec<String>)> {
-    let sizing = size(vec![
-        "--reference".to_owned(),
-        format!("--from={}", report.display()),
-    ]);
-    let measured = &sizing.ok()?["measured"];
-    let warnings = Vec::deserialize(&measured["warnings"]).unwrap_or_default();
-    Some((Advice::of(&measured["estimate"])?, warnings))
+    let measured = reference(Some(report)).ok()?.measured?;
+    Some((Advice::of(measured.estimate.as_ref()?), measured.warnings))
 }
 
-/// The steps of the sizing example that `size --reference` prints, each with `what`, `value` and `unit`.
-pub fn reference_lines() -> Result<Vec<Value>, String> {
-    let sizing = size(vec!["--reference".to_owned()])?;
-    let lines = sizing["text"]["in_the_text"].as_array();
-    lines
-        .cloned()
-        .ok_or_else(|| "the reference estimate has no lines".to_owned())
+/// The steps of the sizing example that `size --reference` prints.
+pub fn reference_lines() -> Result<Vec<ReferenceLine>, String> {
+    let lines = reference(None)?
+        .text
+        .in_the_text
+        .into_iter()
+        .map(|line| ReferenceLine {
+            what: line.what.to_owned(),
+            label: line.label.to_owned(),
+            formula: line.formula,
+            value: line.value,
+            unit: line.unit.to_owned(),
+            shown: line.shown,
+            exact: line.exact,
+            remark: line.remark,
+        });
+    Ok(lines.collect())
 }
 
-pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, String> {
+pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Estimate, String> {
     let load = format!(
         "--ingest=1Mmsg/s --message-size=1KB --disk-space=350TB --cores=16 --memory=64GB --request-size={BATCH_BYTES}B \
          --disk-rate={disk_bytes_per_s:.0}B/s"
@@ -83,7 +61,7 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
     let mut words: Vec<_> = load.split(' ').map(str::to_owned).collect();
     if costs.doubt.is_none() {
         words.push(format!("--from={}", costs.path.display()));
-        return size(words);
+        return estimate(words);
     }
     // Pass the costs as flags, because `size --from` rejects a unit costs report that failed its self-check.
     let cpu = [
@@ -98,7 +76,7 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
         ("wire", costs.replica.wire_per_byte),
     ];
     words.extend(factors.map(|(name, factor)| format!("--{name}-factor={:.4}", factor.max(1.0))));
-    size(words)
+    estimate(words)
 }
 
 /// The brokers needed for 1 GB/s on disks of 500 MB/s, if a replica writes `write_factor` bytes to disk per payload byte. All other resources
@@ -110,18 +88,33 @@ pub fn broker_counts(write_factor: f64) -> Result<BrokerCounts, String> {
              --retention=1h --disk-space=350TB --nic=10GB/s --cores=64",
             write_factor.max(1.0)
         );
-        size(words.split(' ').map(str::to_owned).collect())
+        estimate(words.split(' ').map(str::to_owned).collect())
     };
-    let counts = BrokerCounts::deserialize(&in_racks(1)?["brokers"]);
+    let counts = in_racks(1)?.brokers;
     Ok(BrokerCounts {
-        to_buy: Advice::of(&in_racks(REPLICATION_FACTOR)?).map(|advice| advice.to_buy),
-        ..counts.map_err(|error| error.to_string())?
+        at_full: counts.at_full,
+        at_headroom_one_lost: counts.at_headroom_one_lost,
+        to_buy: Some(in_racks(REPLICATION_FACTOR)?.answer.brokers_needed),
     })
 }
 
-fn size(words: Vec<String>) -> Result<Value, String> {
+fn reference(from: Option<&Path>) -> Result<Walkthrough, String> {
+    let from = from.map(|report| format!("--from={}", report.display()));
+    match size(["--reference".to_owned()].into_iter().chain(from).collect())? {
+        Sizing::Walkthrough(reference) => Ok(*reference),
+        _ => Err("the report has several sides".to_owned()),
+    }
+}
+
+fn estimate(words: Vec<String>) -> Result<Estimate, String> {
+    match size(words)? {
+        Sizing::Estimate(estimate) => Ok(*estimate),
+        _ => Err("the report has several sides".to_owned()),
+    }
+}
+
+fn size(words: Vec<String>) -> Result<Sizing, String> {
     let words = std::iter::once("size".to_owned()).chain(words);
     let parsed = CommandLine::try_parse_from(words).map_err(|error| error.to_string())?;
-    let sizing = sizing::size(&parsed.flags).map_err(|error| error.to_string())?;
-    serde_json::to_value(sizing).map_err(|error| error.to_string())
+    sizing::size(&parsed.flags).map_err(|error| error.to_string())
 }

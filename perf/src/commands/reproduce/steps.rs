@@ -4,26 +4,27 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::costs::UnitCosts;
+use corelog_report::model::reproduce::{
+    CatchUp, DISK_BYTES_PER_BYTE, FullLoad, MEASURED_DISK, Phase, Provenance,
+    REFERENCE_BROKER_BYTES_PER_S, REFERENCE_DISK, REPLICATION_FACTOR, ReproduceReport,
+    StoredSizing, TopicLoad, UnitCosts, Window,
+};
+use corelog_report::write::write_json;
+
 use super::error::StepError;
 use super::faults::Faults;
 use super::flags::ReproduceArgs;
-use super::full_load::report::FullLoad;
 use super::full_load::runs::Runs;
 use super::loads::Loads;
 use super::meter::Meter;
-use super::plan::{DISK_BYTES_PER_BYTE, REFERENCE_BROKER_BYTES_PER_S, REPLICATION_FACTOR};
 use super::prediction::{Leaders, Prediction};
-use super::report::{
-    CatchUp, MEASURED_DISK, Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window,
-};
 use super::restarts::StartTimes;
 use super::sizings;
 use super::survey::Survey;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::security;
 use crate::kafka::client::placement::PartitionState;
-use crate::results::report::write_json;
+use crate::results::provenance::{this_machine, this_tool, unix_ms_now};
 
 /// Fractions of the planned duration: one for each measured window, and one for the settling time before each window, in which clients find
 /// their new leaders and send their backlog.
@@ -63,7 +64,13 @@ impl<'a> Steps<'a> {
         directory: &'a Path,
         interrupt: &'a Interrupt,
     ) -> Self {
-        let mut report = ReproduceReport::new(flags.argv_without_secrets(), survey.plan.clone());
+        let provenance = Provenance {
+            started_unix_ms: unix_ms_now(),
+            argv: flags.argv_without_secrets(),
+            tool: this_tool(),
+            machine: this_machine(),
+        };
+        let mut report = ReproduceReport::new(provenance, survey.plan.clone());
         report.io_backend.clone_from(&survey.io_backend);
         report.brokers = survey
             .brokers
@@ -141,10 +148,10 @@ impl<'a> Steps<'a> {
         let plan = &survey.plan;
         let path = self.directory.join("unit-costs.json");
         let costs = match earlier_costs {
-            Some(costs) => costs.copy_to(&path).map(|()| costs)?,
+            Some(costs) => super::costs::copy_to(&costs, &path).map(|()| costs)?,
             None => {
                 eprintln!("unit costs: about 40 short runs on temporary topics");
-                UnitCosts::measure(self.flags, plan, &path, self.interrupt)?
+                super::costs::measure(self.flags, plan, &path, self.interrupt)?
             }
         };
         self.report.costs = Some(costs.clone());
@@ -168,7 +175,7 @@ impl<'a> Steps<'a> {
             nodes: survey.brokers.keys().copied().collect(),
             replicas: states.into_iter().map(replicas_of).collect(),
         };
-        let labels = plan.topics.iter().map(|topic| topic.label);
+        let labels = plan.topics.iter().map(|topic| topic.label.clone());
         self.report.replicas = labels.zip(prediction.replicas.clone()).collect();
         if let Err(reason) = self.size(&prediction) {
             self.report
@@ -186,7 +193,9 @@ impl<'a> Steps<'a> {
             (MEASURED_DISK, measured),
         ] {
             let sizing = sizings::at_full_scale(&prediction.costs, disk_bytes_per_s)?;
-            self.report.sizings.insert(name, sizing);
+            self.report
+                .sizings
+                .insert(name.to_owned(), StoredSizing::of(&sizing));
         }
         Ok(())
     }
@@ -379,12 +388,17 @@ impl<'a> Steps<'a> {
         eprintln!("reading every record back");
         let mut outcome = Ok(());
         for (topic, run) in loads.end() {
-            let failed = |reason| Err(StepError::Load { topic, reason });
+            let failed = |reason| {
+                Err(StepError::Load {
+                    topic: topic.clone(),
+                    reason,
+                })
+            };
             let of_topic = match run {
                 Ok(run) => {
                     self.report
                         .loads
-                        .extend(TopicLoad::of(&run).map(|load| (topic, load)));
+                        .extend(TopicLoad::of(&run).map(|load| (topic.clone(), load)));
                     if self.report.workers.is_empty() {
                         self.report.workers.clone_from(&run.provenance.workers);
                     }

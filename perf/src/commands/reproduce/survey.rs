@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use corelog_report::model::reproduce::{Batches, Plan, REPLICATION_FACTOR};
+
 use super::flags::{FullLoadArg, ReproduceArgs};
-use super::full_load::plan::{Batches, FullLoadPlan, RETENTION_CHECK};
+use super::full_load::plan::{FullLoadPlan, RETENTION_CHECK};
 use super::loads;
-use super::plan::{Plan, REPLICATION_FACTOR};
 use crate::commands::worker::Link;
 use crate::kafka::client::cluster::{BrokerAddress, Cluster};
 use crate::kafka::client::connection::{Connection, security};
 use crate::probe::broker_metrics::{BrokerMachine, MetricsUrl};
 use crate::probe::clock::Clock;
-use crate::results::report::provenance::io_backend_of;
+use crate::results::provenance::io_backend_of;
 
 /// The extra space required on each disk, for the maximum-rate runs of `unit-costs` and for preallocated segments.
 const SPARE_DISK_BYTES: f64 = 2e9;

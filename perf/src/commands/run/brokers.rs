@@ -1,5 +1,6 @@
 //! Finds the brokers and reads their resource use: from /proc for local brokers, and otherwise from their metrics pages.
 
+use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
@@ -53,6 +54,7 @@ pub struct Brokers {
     pub interface: Option<Interface>,
     /// Whether the bootstrap broker is on another machine.
     pub is_remote: bool,
+    pub cluster_size: usize,
 }
 
 /// A snapshot of one broker's resource use.
@@ -80,13 +82,22 @@ impl Brokers {
                 }
             }
         } else {
-            processes.extend(arguments.broker_pid.iter().map(|pid| (Pid(*pid), None)));
+            for &pid in &arguments.broker_pid {
+                if !processes.contains(&(Pid(pid), None)) {
+                    processes.push((Pid(pid), None));
+                }
+            }
         }
-        let has_processes = !processes.is_empty();
+        let pages = distinct_pages(&arguments.broker_metrics, cluster);
+        // The pages count instead of the processes if only they cover the whole cluster.
+        let is_local = |url: &&&MetricsUrl| ends_of(url.authority()).is_some_and(is_one_machine);
+        let has_processes = !processes.is_empty()
+            && (pages.len() < cluster.len()
+                || processes.len() >= pages.iter().filter(is_local).count());
         let of_process = |(pid, address)| Broker {
             source: Source::Process { pid, address },
             is_on_this_machine: true,
-            in_sum: true,
+            in_sum: has_processes,
         };
         let of_page = |url: &MetricsUrl| {
             let is_on_this_machine = ends_of(url.authority()).is_some_and(is_one_machine);
@@ -98,11 +109,12 @@ impl Brokers {
         };
         let bootstrap_ends = ends_of(bootstrap);
         Self {
+            cluster_size: cluster.len(),
             is_remote: !bootstrap_ends.is_some_and(is_one_machine),
             brokers: processes
                 .into_iter()
                 .map(of_process)
-                .chain(arguments.broker_metrics.iter().map(of_page))
+                .chain(pages.into_iter().map(of_page))
                 .collect(),
             interface: bootstrap_ends
                 .and_then(|(local, remote)| Interface::between(local.ip(), remote.ip())),
@@ -121,7 +133,7 @@ impl Brokers {
     /// The brokers' hardware, from those metrics pages that answer and describe their machine.
     pub fn machines(&self) -> Vec<BrokerMachine> {
         let machine = |broker: &Broker| match &broker.source {
-            Source::Page(url) => url.machine(&security()).ok()?,
+            Source::Page(url) => url.hardware(&security()).ok()?,
             Source::Process { .. } => None,
         };
         self.brokers.iter().filter_map(machine).collect()
@@ -213,6 +225,35 @@ fn ends_of(address: &str) -> Option<(SocketAddr, SocketAddr)> {
 
 fn is_one_machine((local, remote): (SocketAddr, SocketAddr)) -> bool {
     local.ip() == remote.ip() || remote.ip().is_loopback()
+}
+
+/// One page for each broker. Two URLs can reach the same node, and a node may be only a controller
+/// or belong to another cluster. Either would hide that a broker is not measured.
+fn distinct_pages<'a>(
+    urls: &'a [MetricsUrl],
+    cluster: &[(i32, BrokerAddress)],
+) -> Vec<&'a MetricsUrl> {
+    let (mut seen_urls, mut seen_nodes) = (BTreeSet::new(), BTreeSet::new());
+    let is_new = |url: &&MetricsUrl| {
+        let node = url
+            .machine(&security())
+            .ok()
+            .flatten()
+            .map(|machine| machine.node_id);
+        let is_new_broker =
+            |node| cluster.iter().any(|(id, _)| *id == node) && seen_nodes.insert(node);
+        seen_urls.insert(url.to_string()) && node.is_none_or(is_new_broker)
+    };
+    let is_of_process =
+        |url: &&MetricsUrl| !url.scrape(&security()).is_ok_and(|page| page.is_of_machine);
+    let pages: Vec<_> = urls.iter().filter(is_new).collect();
+    // A machine's page includes its broker's process, so the two kinds must not be added up.
+    let (of_processes, of_machines): (Vec<_>, Vec<_>) =
+        pages.iter().copied().partition(is_of_process);
+    let mut kinds = [of_processes, of_machines].into_iter();
+    kinds
+        .find(|kind| kind.len() >= cluster.len())
+        .unwrap_or(pages)
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use corelog_report::model::run::Broker;
+
 use crate::probe::cpu::device_name;
-use crate::results::report::provenance::{Broker, Storage};
+use crate::results::provenance::storage_of;
 use crate::setup::run_flags::RunArgs;
 
 pub struct Disks {
@@ -65,7 +67,7 @@ fn with_siblings<D: Ord>(
 /// Where to put the disk benchmark's files for the log directory `logs`: in its parent, so that the broker never finds a foreign file among its
 /// own. If the parent is on another file system, it returns `logs` itself.
 fn beside(logs: &Path) -> PathBuf {
-    let mount_point = |directory: &Path| Storage::of(directory).map(|storage| storage.mount_point);
+    let mount_point = |directory: &Path| storage_of(directory).map(|storage| storage.mount_point);
     let parent = logs
         .parent()
         .filter(|parent| mount_point(parent) == mount_point(logs));

@@ -1,10 +1,11 @@
 //! The errors that leave a run without a report.
 
+use corelog_report::write::{OccupiedError, WriteError};
+
 use super::brokers::BrokersError;
 use crate::commands::worker::WorkerError;
 use crate::kafka::client::error::ClientError;
 use crate::load::payload::PayloadError;
-use crate::results::report::{OccupiedError, WriteError};
 use crate::setup::plan::PlanError;
 
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +18,11 @@ pub enum RunError {
     Brokers(#[from] BrokersError),
     #[error(transparent)]
     Payload(#[from] PayloadError),
+    #[error(
+        "topic '{topic}' {reason}. Its consumers would get the load's records, and retention or compaction \
+         could delete its own to make room. Omit --topic for a temporary topic, or add --allow-data-loss"
+    )]
+    ForeignRecords { topic: String, reason: String },
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error(transparent)]
@@ -30,7 +36,11 @@ impl RunError {
     pub fn is_usage(&self) -> bool {
         matches!(
             self,
-            Self::Plan(_) | Self::Occupied(_) | Self::Brokers(_) | Self::Payload(_)
+            Self::Plan(_)
+                | Self::Occupied(_)
+                | Self::Brokers(_)
+                | Self::Payload(_)
+                | Self::ForeignRecords { .. }
         )
     }
 }

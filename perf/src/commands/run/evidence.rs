@@ -4,21 +4,24 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use corelog_report::analysis::sustainability::backlog::Backlog;
+use corelog_report::analysis::sustainability::rules::{
+    Evidence, FETCH_QUOTA, PRODUCE_QUOTA, Quota, QuotaChange, Replication,
+};
+use corelog_report::model::run::{ReasonKind, StepReport, Sustainability};
+
 use super::Run;
 use super::replication_watch::Followers;
 use super::step_backlogs::Backlogs;
+use crate::kafka::client::quotas::Quotas;
 use crate::load::live::Totals;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::ledger::Ledger;
 use crate::output::plural::counted;
-use crate::results::report::{
-    Backlog, Evidence, FETCH_QUOTA, PRODUCE_QUOTA, Quota, ReasonKind, Replication, StepReport,
-    Sustainability,
-};
 use crate::setup::plan::LoadPlan;
 
 /// How long a broker counts bytes against a quota, with Kafka's default `quota.window.*` configs.
-const QUOTA_WINDOW: Duration = Duration::from_secs(11);
+pub const QUOTA_WINDOW: Duration = Duration::from_secs(11);
 
 /// A partition lags if it has this share of the average lag.
 const LAG_SHARE_MIN: f64 = 0.15;
@@ -39,6 +42,8 @@ pub struct Recorded<'a> {
     pub backlogs: &'a Backlogs,
     /// The counters at the end of the window.
     pub totals: Totals,
+    /// Empty if the quotas are not readable.
+    pub quotas: &'a [(f64, Quotas)],
     /// By topic.
     pub ledgers: &'a [Vec<Ledger>],
 }
@@ -51,14 +56,15 @@ impl Run<'_> {
     ) -> Sustainability {
         let followers = recorded.backlogs.followers();
         let verdict = Sustainability::of(step, &self.evidence(step, recorded, followers.as_ref()));
-        let has_used_quota =
-            verdict.throttled_by.is_some() || verdict.reason(ReasonKind::Quota).is_some();
+
         let missing = followers.and_then(|followers| followers.missing);
         self.aftermath = Aftermath {
             out_of_sync_before: verdict
                 .reason(ReasonKind::ReplicationBehind)
                 .and(missing.map(|(before, _)| before.out_of_sync)),
-            quota_used_until: has_used_quota.then(|| Instant::now() + QUOTA_WINDOW),
+            quota_used_until: verdict
+                .has_used_quota()
+                .then(|| Instant::now() + QUOTA_WINDOW),
         };
         verdict
     }
@@ -127,9 +133,12 @@ impl Run<'_> {
             ),
             unseen: self.unseen(followers, replication.as_ref()),
             replication,
-            quotas: self.quotas_of(step, &recorded.totals, &sent),
-            may_have_request_quota: (self.quotas)
-                .is_none_or(|quotas| quotas.request_percentage.is_some()),
+            quotas: self.quotas_of(step, recorded, &sent),
+            may_have_request_quota: recorded.quotas.is_empty()
+                || recorded
+                    .quotas
+                    .iter()
+                    .any(|(_, quotas)| quotas.request_percentage.is_some()),
         }
     }
 
@@ -163,7 +172,13 @@ impl Run<'_> {
         of_topics.collect()
     }
 
-    fn quotas_of(&self, step: &StepReport, totals: &Totals, sent: &[Vec<f64>]) -> Vec<Quota> {
+    fn quotas_of(
+        &self,
+        step: &StepReport,
+        recorded: &Recorded<'_>,
+        sent: &[Vec<f64>],
+    ) -> Vec<Quota> {
+        let totals = &recorded.totals;
         let mut by_leader: BTreeMap<_, (f64, f64)> = BTreeMap::new();
         let mut all_bytes = 0.0;
         for ((topic, part), sent) in self.topics.iter().zip(self.plan.of_topics()).zip(sent) {
@@ -179,19 +194,27 @@ impl Run<'_> {
         let counted_share = |bytes: fn(&(f64, f64)) -> f64| {
             by_leader.values().map(bytes).fold(0.0, f64::max) / all_bytes * wire_share
         };
-        let quotas = self.quotas.unwrap_or_default();
+        let lowest = |rate: fn(&Quotas) -> Option<f64>| {
+            let readings = recorded
+                .quotas
+                .iter()
+                .map(|(at_s, quotas)| (*at_s, rate(quotas)));
+            QuotaChange::lowest(&Vec::from_iter(readings), recorded.window_s.0)
+        };
+        let (bytes_per_s, change) = lowest(|quotas| quotas.produce_bytes_per_s);
         let produce = Quota {
             name: PRODUCE_QUOTA,
             throttled_s: totals.produce_throttle_ms as f64 / 1e3,
-            bytes_per_s: quotas.produce_bytes_per_s,
+            bytes_per_s,
+            change,
             counted_share: counted_share(|bytes| bytes.0),
         };
+        let (bytes_per_s, change) = lowest(|quotas| quotas.fetch_bytes_per_s);
         let fetch = Quota {
             name: FETCH_QUOTA,
             throttled_s: totals.fetch_throttle_ms as f64 / 1e3,
-            bytes_per_s: quotas
-                .fetch_bytes_per_s
-                .filter(|_| step.replay_mb_per_s.is_none()),
+            bytes_per_s: bytes_per_s.filter(|_| step.replay_mb_per_s.is_none()),
+            change,
             counted_share: counted_share(|bytes| bytes.1),
         };
         let quotas = [produce, fetch].into_iter();

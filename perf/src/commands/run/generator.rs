@@ -1,9 +1,9 @@
 //! Decides whether the load generator sent on time. If its own lag is too high, the measured latencies cannot be attributed to the broker.
 
+use corelog_report::model::run::{GeneratorReport, LatencyBound, Loop};
+
 use crate::probe::cpu::MachineShare;
 use crate::probe::histogram::LatencySummary;
-use crate::results::report::{GeneratorReport, Loop};
-use crate::setup::offer::LatencyBound;
 
 /// Generator lag (how late the load generator sends) below this is always accepted, because it is small compared with a network round trip.
 const LAG_ALLOWED_MS: f64 = 0.1;
@@ -82,9 +82,11 @@ pub fn advised(generator: GeneratorReport, machine: &MachineShare) -> GeneratorR
 
 #[cfg(test)]
 mod tests {
+
+    use corelog_report::model::run::Hold;
+
     use super::*;
     use crate::probe::histogram::LatencyHistogram;
-    use crate::setup::offer::Hold;
 
     fn summary(latency_ms: f64) -> Option<LatencySummary> {
         let mut histogram = LatencyHistogram::new();

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use corelog_report::model::run::GroupsReport;
+
 use super::Run;
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::load::consumer::group::{Consumption, GroupSettings, MemberPlan};
 use crate::load::thread_group::GroupResult;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::GroupsReport;
 
 impl Run<'_> {
     /// Plans the consumer group members for one step. Each subscription (a set of consumers that reads a topic once) gets a new group in

@@ -3,12 +3,13 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use corelog_report::model::run::CpuReport;
+
 use super::brokers::Brokers;
 use super::meter::Meter;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::error::ClientError;
-use crate::results::report::CpuReport;
 use crate::setup::run_flags::RunArgs;
 
 /// The interval between checks for Ctrl-C.

@@ -1,12 +1,15 @@
 //! Measures the resource use of brokers, client and machine over an interval.
 
+use corelog_report::model::run::{BrokerUse, CpuReport};
+
 use super::brokers::{Brokers, Reading};
 use crate::probe::cpu::{CpuSnapshot, CpuUse, InterfaceBytes, MachineCpu, Pid};
-use crate::results::report::{BrokerUse, CpuReport};
 
 /// A snapshot of all counters.
 pub struct Meter {
     brokers: Vec<Reading>,
+    /// The brokers of the cluster, which may be more than are measured.
+    broker_count: usize,
     client: Option<CpuSnapshot>,
     machine: MachineCpu,
     interface: Option<InterfaceBytes>,
@@ -16,6 +19,7 @@ impl Meter {
     pub fn read(brokers: &Brokers) -> Self {
         Self {
             brokers: brokers.read(),
+            broker_count: brokers.cluster_size,
             client: CpuSnapshot::take(Pid::this()).ok(),
             machine: MachineCpu::take(),
             interface: brokers.interface.as_ref().and_then(|it| it.bytes()),
@@ -60,7 +64,7 @@ impl Meter {
             .zip(earlier.client.as_ref())
             .map(|(now, before)| now.since(before));
         measured_s += client.as_ref().map_or(0.0, |used| used.cpu_s);
-        CpuReport {
+        let mut report = CpuReport {
             payload_gb,
             broker_cpu_s_per_gb: per_gb(&broker),
             client_cpu_s_per_gb: per_gb(&client),
@@ -68,7 +72,9 @@ impl Meter {
             brokers,
             client,
             machine: self.machine.since(&earlier.machine, measured_s),
-        }
+        };
+        report.drop_partial_total(self.broker_count);
+        report
     }
 
     /// The traffic on the network interface since `earlier`.

@@ -6,6 +6,7 @@
 
 mod backlog;
 mod brokers;
+mod classes;
 mod device_writes;
 mod disks;
 mod error;
@@ -16,6 +17,7 @@ mod groups;
 mod idle;
 mod meter;
 mod proof;
+mod quota_watch;
 mod reads;
 mod remote_workers;
 mod replay;
@@ -30,6 +32,8 @@ mod step_history;
 mod supervise;
 mod topics;
 
+pub use self::evidence::QUOTA_WINDOW;
+pub use self::existing_topics::refuse_foreign_records;
 pub use self::idle::{idle, metered};
 pub use self::topics::names as topic_names;
 
@@ -39,6 +43,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+
+use corelog_report::model::run::{
+    AuditOutcome, AuditReport, Baseline, Broker, Durability, Headline, Provenance, RawHistogram,
+    ReadReport, Report, SearchReport, StepReport, WorkloadReport, syncs_before_ack,
+};
+use corelog_report::model::schema::{SCHEMA_VERSION, Schema};
+use corelog_report::write::{check_free, default_directory, write_directory, write_json};
 
 use self::brokers::Brokers;
 use self::disks::Disks;
@@ -50,7 +61,7 @@ use self::step::StepPlan;
 use self::topics::ProducedTopic;
 use crate::baseline::null_load::NullLoad;
 use crate::baseline::sustained::SustainedWrite;
-use crate::baseline::{self, Baseline, BaselinePlan};
+use crate::baseline::{self, BaselinePlan};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Rate;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
@@ -62,17 +73,11 @@ use crate::load::payload::PayloadPool;
 use crate::load::record::RunId;
 use crate::output::progress::Progress;
 use crate::probe::clock::Clock;
-use crate::results::report::provenance::{
-    Broker, Machine, Provenance, Storage, Tool, unix_ms_now, without_secret,
+use crate::results::provenance::{
+    broker_of, read_configs, storage_of, this_machine, this_tool, unix_ms_now, without_secret,
 };
-use crate::results::report::{
-    AuditOutcome, AuditReport, ClassReport, Durability, Headline, RawHistogram, ReadReport, Report,
-    SCHEMA, SCHEMA_VERSION, SearchReport, StepReport, WorkloadReport, check_free,
-    default_directory, syncs_before_ack, write_directory, write_json,
-};
-use crate::setup::plan::LoadPlan;
-use crate::setup::plan::PlanError;
-use crate::setup::run_flags::RunArgs;
+use crate::setup::plan::{LoadPlan, PlanError};
+use crate::setup::run_flags::{AuditArg, RunArgs};
 
 /// The state that all phases of a run share.
 struct Run<'a> {
@@ -96,7 +101,7 @@ struct Run<'a> {
     consumption: Option<Consumption>,
     /// Why records have failed in any step so far.
     produce_errors: BTreeSet<String>,
-    /// None if the brokers do not show which quotas apply.
+    /// The quotas at the start of the last step. None if the brokers do not show which apply.
     quotas: Option<Quotas>,
     /// Whether the brokers acknowledge records that only their page cache holds, without a bound.
     acks_from_page_cache: bool,
@@ -163,11 +168,7 @@ pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
     if !plan.classes.is_empty() && arguments.bootstrap.is_none() {
         return Err(PlanError::ClassesNeedBootstrap.into());
     }
-    let payloads = plan
-        .parts()
-        .iter()
-        .map(LoadPlan::open_payloads)
-        .collect::<Result<_, _>>()?;
+    let payloads = plan.open_all_payloads()?;
     run(arguments, plan, payloads, interrupt.clone())
 }
 
@@ -175,7 +176,7 @@ pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
 fn run(
     arguments: &RunArgs,
     mut plan: LoadPlan,
-    payloads: Vec<PayloadPool>,
+    mut payloads: Vec<PayloadPool>,
     interrupt: Interrupt,
 ) -> Result<Finished, RunError> {
     let started_unix_ms = unix_ms_now();
@@ -195,11 +196,17 @@ fn run(
     if arguments.replication.is_none() && plan.limit_replication(brokers.len() as u16) {
         progress.note(&format!("warning: the cluster is too small for the workload's replication factor, so the run uses {}", brokers.len()));
     }
+    refuse_foreign_records(&cluster, arguments, &plan)?;
+    for part in plan.parts() {
+        if part.readings() > 0 || part.replay.is_some() || arguments.audit == AuditArg::Full {
+            cluster.check_fetch_version(part.compression)?;
+        }
+    }
     let id = RunId(rand::random());
     let name = arguments
         .topic
         .clone()
-        .unwrap_or_else(|| format!("corelog-perf-{:08x}", id.0));
+        .unwrap_or_else(|| format!("{}{:08x}", plan.topic_prefix, id.0));
     let names = topics::names(&name, plan.topics);
     let existing = match arguments.topic {
         Some(_) => existing_topics::describe(&cluster, &names)?,
@@ -210,10 +217,10 @@ fn run(
         progress.note(&line);
     }
     let measured_brokers = Brokers::find(arguments, cluster.bootstrap(), &brokers);
-    let mut broker = Broker::new(cluster.bootstrap(), &brokers, &measured_brokers.pids());
+    let mut broker = broker_of(cluster.bootstrap(), &brokers, &measured_brokers.pids());
     broker.is_remote = measured_brokers.is_remote;
     broker.machines = measured_brokers.machines();
-    broker.read_configs(&cluster, &brokers);
+    read_configs(&mut broker, &cluster, &brokers);
     let disks = Disks::find(arguments, &broker);
 
     let baseline_before = take_baseline(
@@ -237,6 +244,11 @@ fn run(
         false => topics::create(&cluster, &names, &requested, &existing)?,
     };
     broker.topic_settings = cluster.topic_settings(&names[0]).ok();
+    let limits = topics::batch_limits(&cluster, &plan, &names, &created);
+    if let Some(line) = plan.limit_batches(&limits) {
+        progress.note(&line);
+        payloads = plan.open_all_payloads()?;
+    }
     if let Some(line) = topics::size_warning(&plan.parts()[0], broker.topic_settings.as_ref()) {
         progress.note(&line);
     }
@@ -247,7 +259,7 @@ fn run(
 
     let mut run = Run {
         scanning: Scanning::new(&cluster, &topics, &plan, arguments.audit),
-        quotas: cluster.quotas().ok().flatten(),
+        quotas: None,
         acks_from_page_cache: broker.io_backend.is_none() && flush_messages != Some("1"),
         aftermath: Aftermath::default(),
         arguments,
@@ -294,9 +306,9 @@ fn run(
     run.progress.finish();
 
     let mut storages =
-        (run.disks.baseline_directories.iter()).filter_map(|directory| Storage::of(directory));
+        (run.disks.baseline_directories.iter()).filter_map(|directory| storage_of(directory));
     let report = Report {
-        schema: SCHEMA,
+        schema: Schema::Run.name().to_owned(),
         schema_version: SCHEMA_VERSION,
         complete,
         failure: measured.failure,
@@ -308,8 +320,8 @@ fn run(
                 .iter()
                 .map(|word| without_secret(word))
                 .collect(),
-            tool: Tool::this(),
-            machine: Machine::this(),
+            tool: this_tool(),
+            machine: this_machine(),
             workers: run.remote_workers.reports(run.clock),
             storage: storages.next(),
             other_storage: storages.collect(),
@@ -327,6 +339,7 @@ fn run(
         baseline_write,
         limit: None,
         failed_conditions: Vec::new(),
+        condition_notes: Vec::new(),
         steps: measured.steps,
         search: measured.search,
         reads: measured.reads,
@@ -505,7 +518,7 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         topic: run.name.clone(),
         topics: plan.topics,
         partitions_per_topic: plan.partitions,
-        classes: ClassReport::all(plan),
+        classes: classes::reports(plan),
         replication_factor: plan.replication,
         message_size: plan.message_bytes,
         message_size_distribution: plan.size_mix.clone(),
@@ -517,8 +530,11 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         producers_per_topic: plan.producers,
         subscriptions_per_topic: plan.subscriptions,
         consumer_per_subscription: plan.consumers,
-        consumer_assignment: plan.groups.map_or("fixed", |group| group.assignor.name()),
-        group_protocol: plan.groups.map(|group| group.protocol.name()),
+        consumer_assignment: plan
+            .groups
+            .map_or("fixed", |group| group.assignor.name())
+            .to_owned(),
+        group_protocol: plan.groups.map(|group| group.protocol.name().to_owned()),
         warmup_seconds: plan.warmup.as_secs_f64(),
         test_duration_seconds: plan.duration.as_secs_f64(),
         producer_rates: plan.offer.names(),
@@ -527,7 +543,7 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
             .map(|backlog| backlog.bytes as f64 / f64::from(1 << 30)),
         backlog_drain_ratio: plan.backlog.map(|backlog| backlog.drain_ratio),
         replay_consumers: plan.replay.map(|replay| replay.consumers),
-        replay_from: plan.replay.map(|replay| replay.from),
+        replay_from: plan.replay.map(|replay| replay.from.to_string()),
         replay_once: plan.replay.map(|replay| replay.once),
         driver: plan.driver.clone(),
         command_properties: plan.command_properties.clone(),

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use corelog_report::model::run::{AuditOutcome, AuditReport};
+
 use super::Run;
 use super::topics::ProducedTopic;
 use crate::commands::worker::WorkerError;
@@ -15,7 +17,6 @@ use crate::load::live::Live;
 use crate::load::record::ProducerNumber;
 use crate::output::plural::counted;
 use crate::output::progress::Extent;
-use crate::results::report::{AuditOutcome, AuditReport};
 use crate::setup::run_flags::AuditArg;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -42,7 +43,7 @@ fn name(mode: AuditArg) -> &'static str {
 /// The audit report of a run that ended before its audit.
 pub fn not_run(mode: AuditArg) -> AuditReport {
     AuditReport {
-        mode: name(mode),
+        mode: name(mode).to_owned(),
         outcome: AuditOutcome::NotRun,
         records_acked: 0,
         offsets_advanced: None,
@@ -193,7 +194,7 @@ impl Run<'_> {
             .transactions
             .map(|plan| plan.timeout + ABORT_DELAY_MAX);
         let mut stalled_for = None;
-        let (reader_count, fetch) = (self.readers(), self.plan.fetch);
+        let (reader_count, fetch) = (self.readers(), self.plan.fetch.of_audit());
         let results: Vec<_> = thread::scope(|scope| {
             let mut readers = Vec::new();
             let plans = produced_topics

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use corelog_report::model::run::{NetworkReport, ReadKind, ReadReport};
+
 use super::Run;
 use super::meter::Meter;
 use super::topics::ProducedTopic;
@@ -11,7 +13,6 @@ use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReplayResult, plans, replay};
 use crate::load::live::Live;
 use crate::output::progress::Extent;
-use crate::results::report::{NetworkReport, ReadKind, ReadReport};
 
 const TICK: Duration = Duration::from_millis(20);
 

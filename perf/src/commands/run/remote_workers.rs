@@ -1,5 +1,7 @@
 //! Runs the load either in this process or on workers on other machines.
 
+use corelog_report::model::run::{ClockReport, WorkerReport};
+
 use super::error::RunError;
 use crate::commands::worker::{ClockOffset, Ended, Link, LinkControl, WorkerError};
 use crate::load::load_stage::LoadStage;
@@ -10,7 +12,6 @@ use crate::load::thread_group::{
 use crate::probe::clock::Clock;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::{ClockReport, WorkerReport};
 
 /// A thread group (the producers and consumers of one process), in this process or on a worker, that is connected and ready to start.
 pub enum PreparedLoad<'a> {

@@ -1,16 +1,18 @@
 //! A run without producers: measures how fast replay consumers (which re-read old records up to the log end) read an existing topic.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::Duration;
+
+use corelog_report::model::run::{NetworkReport, ReadKind, ReadReport, ReplayReport, ReplaySecond};
 
 use super::Run;
 use super::meter::Meter;
 use crate::load::consumer::{ConsumerRank, PassesPlan, PassesResult, passes};
 use crate::load::live::{Live, Totals};
 use crate::output::progress::Extent;
-use crate::results::report::{NetworkReport, ReadKind, ReadReport, ReplayReport, ReplaySecond};
 use crate::setup::plan::ReplayPlan;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -163,7 +165,7 @@ fn report(replay: ReplayPlan, watched: &Watched, results: &[PassesResult]) -> Re
         reached_end: results.iter().all(|result| result.passes > 0),
         failure,
         replay: Some(ReplayReport {
-            from: replay.from,
+            from: replay.from.to_string(),
             passes: results.iter().map(|result| result.passes).sum(),
             errors,
             timeline: timeline.clone(),

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use corelog_report::model::run::{Limit, LimitKind, MoreLoad};
+
 use super::Run;
 use super::error::RunError;
 use super::step::{StepOutcome, StepPlan};
-use crate::results::report::{Limit, LimitKind, MoreLoad};
 use crate::setup::plan::CLIENTS_MAX;
 
 const PRODUCER_MULTIPLES: [u32; 4] = [2, 4, 8, 16];

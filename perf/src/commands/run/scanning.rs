@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use corelog_report::model::run::Verifier;
+
 use super::Run;
 use crate::input::quantity::Rate;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
@@ -12,7 +14,6 @@ use crate::load::audit::{Retention, Scan};
 use crate::load::consumer::{
     Assigned, Following, ReadPlan, ScanPlan, ScannedTopic, Scans, plans, tail,
 };
-use crate::results::report::Verifier;
 use crate::setup::plan::LoadPlan;
 use crate::setup::run_flags::AuditArg;
 
@@ -108,7 +109,7 @@ fn extent(plan: &LoadPlan) -> (u64, Duration) {
     let record_bytes = message_bytes + RECORD_OVERHEAD_BYTES;
     let bytes_per_s = |rate: &Rate| match *rate {
         Rate::Bytes(bytes) => bytes as f64 / message_bytes * record_bytes,
-        Rate::Records(count) => count as f64 * record_bytes,
+        Rate::Records(per_s) => per_s * record_bytes,
         Rate::Max | Rate::PercentOfMax(_) => BYTES_PER_S_MAX,
     };
     let (rates, step) = (plan.offer.rates(), plan.warmup + plan.duration);
@@ -129,7 +130,7 @@ impl Run<'_> {
             let limits = FetchLimits {
                 response_bytes_min: READER_FETCH_BYTES_MIN,
                 wait_ms_max: READER_FETCH_WAIT_MS_MAX,
-                ..self.plan.fetch
+                ..self.plan.fetch.of_audit()
             };
             let topics = self
                 .topics
@@ -184,7 +185,12 @@ impl Run<'_> {
                     *start = scan.next_offset().max(*start);
                 }
             }
-            rests.extend(plans(topic, self.readers(), &ranges, self.plan.fetch));
+            rests.extend(plans(
+                topic,
+                self.readers(),
+                &ranges,
+                self.plan.fetch.of_audit(),
+            ));
         }
         let following = Following {
             run: self.id,

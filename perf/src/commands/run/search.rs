@@ -1,14 +1,15 @@
 //! Runs a search for the highest sustainable rate. Each trial is one load step, and its result decides the next trial's rate.
 
+use corelog_report::model::run::{RawHistogram, SearchReport, StepReport, TryKind, TryReport};
+
 use super::error::RunError;
 use super::generator::judged_by;
 use super::proof::Loss;
 use super::step::StepPlan;
 use super::{Measured, Run};
 use crate::load::producer::ledger::Ledger;
-use crate::results::report::{RawHistogram, SearchReport, StepReport, TryKind, TryReport};
 use crate::results::search::{Finding, Miss, Outcome, RateSearch, Trial, WITHIN_SHARE};
-use crate::setup::offer::{Hold, RateUnit, SearchPlan};
+use crate::setup::offer::{RateUnit, SearchPlan};
 
 impl Run<'_> {
     /// Runs the search. The report's `steps` gets only the final rate, and its `search` field lists all trials. Losing a worker ends the search.
@@ -56,7 +57,7 @@ impl Run<'_> {
             if confirmed {
                 report.found_mb_per_s = step.report.offered_mb_per_s;
                 let mut found = step.report;
-                if let Hold::Latency(bound) = plan.hold {
+                if let Some(bound) = plan.hold.bound() {
                     found.generator = judged_by(bound, found.generator);
                 }
                 measured.steps.push(found);
@@ -68,8 +69,8 @@ impl Run<'_> {
         }
         match search.finding() {
             Some(Finding::Found { rate, not_held }) => {
-                report.found = Some(*rate);
-                report.not_held = *not_held;
+                report.found = Some(rate.to_string());
+                report.not_held = not_held.as_ref().map(ToString::to_string);
             }
             Some(Finding::NotFound { reason }) => report.reason = Some(reason.clone()),
             None => {}

@@ -3,16 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Run;
+use corelog_report::analysis::outage::{in_all, outages};
+use corelog_report::analysis::ramp::ramp;
+use corelog_report::model::run::{
+    CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, Sustainability,
+    TransactionsReport, WorkerStepReport,
+};
+
 use super::backlog::{BacklogWatch, LOAD_MAX};
 use super::error::RunError;
 use super::evidence::Recorded;
 use super::generator::{advised, judge};
-use super::groups;
 use super::remote_workers::{ThreadGroupResult, Workers};
 use super::step_backlogs::Backlogs;
 use super::step_history::StepHistory;
 use super::supervise::StepRun;
+use super::{Run, groups};
 use crate::commands::worker::WorkerError;
 use crate::input::quantity::Rate;
 use crate::kafka::client::error::ClientError;
@@ -25,13 +31,6 @@ use crate::load::thread_group::{LoadOrder, LoadResult, TopicLedger};
 use crate::load::timeline::Timeline;
 use crate::output::progress::Extent;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::outage::{in_all, outages};
-use crate::results::ramp::ramp;
-use crate::results::report::transactions::TransactionsReport;
-use crate::results::report::{
-    CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, Sustainability,
-    WorkerStepReport,
-};
 
 /// The delay between the last connection and the first record.
 const START_DELAY: Duration = Duration::from_millis(50);
@@ -145,6 +144,7 @@ impl Run<'_> {
             true => START_DELAY_OF_WORKERS,
             false => START_DELAY,
         };
+        self.quotas = self.quota_reader()();
         let prepared = remote_workers.prepare(order, self.clock)?;
         // Connecting takes time, so the schedule starts only after all connections are open.
         let start_ns = self.clock.now_ns() + delay.as_nanos() as u64;
@@ -164,7 +164,9 @@ impl Run<'_> {
         let watch = self.watch_replication(starts, start_ns, start_ns + window.end_ns);
         let backlogs = Backlogs::new(self.plan.mean_message_bytes(), watch);
         let mut history = StepHistory::new(timeline, backlog, backlogs, message_bytes);
+        let quota_watch = self.watch_quotas(start_ns);
         let step_run = self.supervise_step(prepared, start_ns, &mut history);
+        history.quotas = quota_watch.readings();
         Ok((step_run, history))
     }
 
@@ -303,7 +305,7 @@ impl Run<'_> {
         let per_s = |after: u64, before: u64| (after - before) as f64 / seconds.max(1e-9);
         let offered_mb_per_s = match rate {
             Rate::Bytes(bytes) => Some(bytes as f64 / 1e6),
-            Rate::Records(count) => Some(count as f64 * self.plan.mean_message_bytes() / 1e6),
+            Rate::Records(per_s) => Some(per_s * self.plan.mean_message_bytes() / 1e6),
             Rate::Max | Rate::PercentOfMax(_) => None,
         };
         let mut cpu = meter_after.since(&meter_before, acked_bytes);
@@ -320,7 +322,7 @@ impl Run<'_> {
             .zip(end_to_end.summary())
             .map(|(sent, received)| received.count as f64 / (sent.count as f64 * readings));
         let mut report = StepReport {
-            rate,
+            rate: rate.to_string(),
             load,
             seconds,
             offered_mb_per_s,
@@ -411,6 +413,7 @@ impl Run<'_> {
             ),
             backlogs: &history.backlogs,
             totals: after,
+            quotas: &history.quotas,
             ledgers: &by_topic,
         };
         report.sustainability = self.judge_step(&report, &recorded);

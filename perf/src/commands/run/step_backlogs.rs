@@ -1,10 +1,12 @@
 //! The three backlogs of a running step: the records that wait for an ack, for the followers and
 //! for the consumers. They give the progress line, and the evidence for the step's verdict.
 
+use corelog_report::analysis::sustainability::backlog::{Backlog, Level};
+use corelog_report::notation::number;
+
 use super::replication_watch::{Followers, ReplicationWatch};
 use crate::load::live::Totals;
 use crate::load::timeline::Second;
-use crate::results::report::{Backlog, Level, number};
 
 /// The progress line leaves out a backlog of less load.
 const SHOWN_S_MIN: f64 = 0.25;

@@ -1,13 +1,15 @@
 //! The history of a load step: per second and, if the step builds and drains a consumer backlog, per stage of that backlog.
 
+use corelog_report::model::run::{BacklogReport, StageReport};
+
 use super::backlog::BacklogWatch;
 use super::step_backlogs::Backlogs;
+use crate::kafka::client::quotas::Quotas;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::load::thread_group::Sample;
 use crate::load::timeline::Timeline;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::{BacklogReport, StageReport};
 
 /// Fewer samples can all fall into ordinary sends.
 const NETWORK_SAMPLES_MIN: usize = 4;
@@ -19,6 +21,8 @@ pub struct StepHistory {
     pub backlogs: Backlogs,
     /// For each second in which the producers were pressed: whether they waited for the network.
     pub network_waits: Vec<bool>,
+    /// The quotas that applied, each with its seconds since the start of the step.
+    pub quotas: Vec<(f64, Quotas)>,
     message_bytes: u64,
     stages: Vec<StageSamples>,
     last_ns: u64,
@@ -48,6 +52,7 @@ impl StepHistory {
             backlog,
             backlogs,
             network_waits: Vec::new(),
+            quotas: Vec::new(),
             message_bytes,
             stages: Vec::new(),
             last_ns: 0,

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use corelog_report::write::OccupiedError;
+
 use crate::commands::local::LocalError;
 use crate::commands::sweep::SweepError;
-use crate::results::report::OccupiedError;
 use crate::setup::plan::PlanError;
 use crate::setup::run_flags::ArgvError;
 
@@ -43,7 +44,10 @@ pub enum SeriesError {
     },
     #[error(transparent)]
     Sweep(#[from] SweepError),
-    #[error("case '{case}' must not set {flag}: versus sets it for each run")]
+    #[error(
+    "case '{case}' must not set {flag}: versus sets it for each run{}",
+    if *flag == "--broker-metrics" { ", from --a-metrics and --b-metrics" } else { "" }
+)]
     OwnFlag { case: String, flag: &'static str },
     #[error(transparent)]
     Occupied(#[from] OccupiedError),

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::turns::Contender;
 use crate::input::quantity::{self, Bytes};
+use crate::probe::broker_metrics::MetricsUrl;
 use crate::setup::run_flags::name_and_value;
 
 #[derive(Args)]
@@ -20,6 +21,13 @@ pub struct VersusArgs {
     /// The cluster to compare with the reference; ratios are B / A
     #[arg(long, value_name = "NAME=HOST:PORT")]
     pub b: Contender,
+    /// The metrics endpoint of each remote broker of cluster A, separated by commas: Corelog's admin listener, a JMX exporter or a node
+    /// exporter
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    pub a_metrics: Vec<MetricsUrl>,
+    /// The same for cluster B
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    pub b_metrics: Vec<MetricsUrl>,
     /// Kafka client properties file with the TLS and SASL settings for both clusters. The other TLS and SASL flags of 'run' go after --
     #[arg(long, value_name = "FILE")]
     pub command_config: Option<PathBuf>,

@@ -7,37 +7,16 @@
 mod case;
 mod error;
 mod flags;
-mod page;
 mod points;
 mod preparation;
-mod report;
 mod set_file;
 mod steadiness;
 #[cfg(test)]
 mod tests;
-mod text;
 mod turns;
 mod warm_up;
 
 pub use case::Subcommand;
 pub use error::SeriesError;
 pub use flags::VersusArgs;
-pub use report::SeriesReport;
-pub use text::text;
 pub use turns::Series;
-
-use std::path::Path;
-
-use crate::output::columns::Columns;
-use crate::results::report::{WriteError, make_directory, write_json, write_text};
-
-/// Writes `report.json`, `report.txt` and `report.html` beside the directories of the runs.
-fn write_directory(report: &SeriesReport, directory: &Path) -> Result<(), WriteError> {
-    make_directory(directory)?;
-    write_json(report, &directory.join("report.json"))?;
-    write_text(
-        &text(report, Columns::OF_A_FILE),
-        &directory.join("report.txt"),
-    )?;
-    write_text(&page::html(report), &directory.join("report.html"))
-}

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Command};
+use corelog_report::analysis::compare::side::LaggedLatencies;
+use corelog_report::write::{check_free, default_directory};
 
 use super::case::{Case, Draft, Subcommand};
 use super::points::{cases_of, refusal_by};
@@ -16,9 +18,8 @@ use crate::commands::rerun::without;
 use crate::commands::run::RunError;
 use crate::commands::sweep::{self, Sweep, SweepError};
 use crate::kafka::client::cluster::Cluster;
-use crate::kafka::client::connection::SecurityScope;
-use crate::results::compare::LaggedLatencies;
-use crate::results::report::{check_free, default_directory};
+use crate::kafka::client::connection::{SecurityScope, security};
+use crate::probe::broker_metrics::MetricsError;
 use crate::setup::run_flags::RunArgs;
 
 /// The highest accepted `--runs`, to catch a typo.
@@ -33,13 +34,15 @@ pub enum NotReady {
     Run(#[from] RunError),
     #[error(transparent)]
     Sweep(#[from] SweepError),
+    #[error(transparent)]
+    Metrics(#[from] MetricsError),
 }
 
 impl NotReady {
     /// Whether this is a usage error, caused by the command-line arguments.
     pub fn is_usage(&self) -> bool {
         match self {
-            Self::Switch(_) => false,
+            Self::Switch(_) | Self::Metrics(_) => false,
             Self::Run(error) => error.is_usage(),
             Self::Sweep(_) => true,
         }
@@ -94,6 +97,7 @@ impl Series {
             contenders: vec![Contender {
                 name: "run".to_owned(),
                 bootstrap: arguments.bootstrap.clone(),
+                metrics: Vec::new(),
             }],
             runs: arguments.runs,
             switch: None,
@@ -132,7 +136,16 @@ impl Series {
         let series = Self {
             argv: arguments.argv,
             cases: cases_of(&drafts, &sweep)?,
-            contenders: vec![arguments.a, arguments.b],
+            contenders: vec![
+                Contender {
+                    metrics: arguments.a_metrics,
+                    ..arguments.a
+                },
+                Contender {
+                    metrics: arguments.b_metrics,
+                    ..arguments.b
+                },
+            ],
             runs: arguments.runs,
             warm_up: Some(WarmUpLimits {
                 min: arguments.warm,
@@ -192,6 +205,9 @@ impl Series {
                 .map_err(|failure| NotReady::Switch(failure.to_string()))?;
             let cluster =
                 Cluster::connect(&contender.bootstrap_for(first)?).map_err(RunError::from)?;
+            for url in &contender.metrics {
+                url.scrape(&security())?;
+            }
             for case in cases {
                 if let Some(refusal) = refusal_by(&cluster, case, &self.sweep)? {
                     return Err(refusal.into());

@@ -4,10 +4,8 @@
 //! disk changes the rate by more than that from one round to the next. So this module fits a line through several rounds, ignoring outliers.
 //! Noise alone also gives that line a slope, so the slope counts as a trend only if a Mann-Kendall test finds it statistically significant.
 
-use serde::Serialize;
-
-/// The minimum number of warm-up rounds. With fewer, a trend cannot be distinguished from noise.
-pub const ROUNDS_MIN: usize = 8;
+use corelog_report::analysis::statistics::median;
+use corelog_report::model::warm_up::{ROUNDS_MIN, Round, Steadiness};
 
 /// Steadiness is judged on this many of the latest rounds, or on the later half of all rounds if that is more.
 const WINDOW_ROUNDS: usize = 12;
@@ -25,26 +23,6 @@ const DROP_SHARES: (f64, f64) = (0.2, 0.5);
 
 /// A result that is this factor above or below the level of the warm-up shows another state.
 const RESULT_FACTOR_MAX: f64 = 1.5;
-
-/// One measured interval of a warm-up.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Round {
-    pub acked_mb_per_s: f64,
-    /// None if the brokers' CPU time cannot be read.
-    pub broker_cpu_s_per_gb: Option<f64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Steadiness {
-    Steady,
-    TooFewRounds,
-    ThroughputChanging,
-    /// Throughput is steady, but the CPU time per GB is not. At a fixed rate, only this shows that a broker is still warming up.
-    CpuChanging,
-    /// The rounds were level, but the measured runs of the same load had another throughput.
-    ResultDiffers,
-}
 
 /// The rounds that steadiness is judged on.
 fn latest(rounds: &[Round]) -> &[Round] {
@@ -122,11 +100,6 @@ fn slope(values: &[f64]) -> f64 {
     let slopes =
         pairs(values.len()).map(|(from, to)| (values[to] - values[from]) / (to - from) as f64);
     median(slopes.collect())
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    f64::midpoint(values[(values.len() - 1) / 2], values[values.len() / 2])
 }
 
 #[cfg(test)]

@@ -1,15 +1,16 @@
 //! Tests whole series of runs against the null broker, a stub that acknowledges records without storing them.
 
-use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::{fs, thread};
 
 use clap::Parser;
+use corelog_report::model::series::SeriesReport;
 
-use super::{Series, SeriesReport, Subcommand};
+use super::{Series, Subcommand};
 use crate::cli::{Cli, Command};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::null_broker::NullBroker;
@@ -313,7 +314,7 @@ fn a_failed_point_keeps_the_results_of_the_others() {
     });
     assert_eq!(outcomes(&report), ["failed", "measured"]);
     let page = fs::read_to_string(out.join("report.html")).expect("a page");
-    crate::output::page::assert_layout(&page, "Each point");
+    corelog_report::document::assert_layout(&page, "Each point");
     assert_eq!(
         (
             page.matches("<figure>").count(),

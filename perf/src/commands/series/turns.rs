@@ -1,26 +1,31 @@
 //! Runs a series. The clusters alternate run by run, so that a slow period of the machine affects all of them.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
 
-use super::case::{Case, Subcommand, is_directory_name, override_note, warm_up_rate};
-use super::report::{CaseReport, ContenderReport, SERIES_SCHEMA, SERIES_SCHEMA_VERSION};
-use super::warm_up::{WarmUpLimits, WarmUpReport, warm_up};
-use super::{SeriesError, SeriesReport, write_directory};
+use corelog_report::analysis::compare::side::{LaggedLatencies, Side};
+use corelog_report::model::comparison::Comparison;
+use corelog_report::model::run::{AuditOutcome, Loop, Report, StepReport};
+use corelog_report::model::schema::{SCHEMA_VERSION, Schema};
+use corelog_report::model::series::{CaseReport, ContenderReport, SeriesReport, override_note};
+use corelog_report::model::sweep::{Outcome, SweepTable};
+use corelog_report::model::warm_up::WarmUpReport;
+use corelog_report::notation::number;
+use corelog_report::write::{WriteError, write_files, write_json};
+
+use super::SeriesError;
+use super::case::{Case, Subcommand, is_directory_name, warm_up_rate};
+use super::warm_up::{WarmUpLimits, warm_up};
 use crate::commands::local::{self, LocalError};
 use crate::commands::run::{self, RunError};
-use crate::commands::sweep::{Outcome, PointResult, Sweep, SweepTable};
+use crate::commands::sweep::{PointResult, Sweep};
 use crate::input::bootstrap::with_ports;
 use crate::input::interrupt::Interrupt;
-use crate::results::compare::{Comparison, LaggedLatencies, Side};
-use crate::results::report::provenance::{Machine, Tool, unix_ms_now, without_secrets};
-use crate::results::report::{
-    AuditOutcome, Loop, Report, StepReport, WriteError, number, write_json,
-};
+use crate::probe::broker_metrics::MetricsUrl;
+use crate::results::provenance::{this_machine, this_tool, unix_ms_now, without_secrets};
 
 /// One of the clusters that a series measures.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +33,8 @@ pub struct Contender {
     pub(super) name: String,
     /// The cluster's bootstrap servers. If None, the address in the case's flags or driver file is used.
     pub(super) bootstrap: Option<String>,
+    /// The endpoints of its brokers, from `--a-metrics` or `--b-metrics`.
+    pub(super) metrics: Vec<MetricsUrl>,
 }
 
 impl Contender {
@@ -49,6 +56,7 @@ impl FromStr for Contender {
                 Ok(Self {
                     name: name.to_owned(),
                     bootstrap: Some(with_ports(bootstrap)),
+                    metrics: Vec::new(),
                 })
             }
             _ => Err(format!("'{text}' is not NAME=HOST:PORT")),
@@ -103,7 +111,7 @@ impl Series {
         eprintln!("== {}: warming up {} ==", case.name(), contender.name);
         self.switch_to(contender)?;
         let bootstrap = contender.bootstrap_for(case).map_err(Failure::Run)?;
-        let report = warm_up(case, &bootstrap, limits, interrupt);
+        let report = warm_up(case, &bootstrap, &contender.metrics, limits, interrupt);
         eprintln!("{}: {report}", contender.name);
         Ok(report)
     }
@@ -126,13 +134,13 @@ impl Series {
     /// Runs all cases. The summary is written after each case, so that it survives however the series ends.
     pub fn run(&self, interrupt: &Interrupt) -> Result<SeriesReport, WriteError> {
         let mut report = SeriesReport {
-            schema: SERIES_SCHEMA,
-            schema_version: SERIES_SCHEMA_VERSION,
+            schema: Schema::Series.name().to_owned(),
+            schema_version: SCHEMA_VERSION,
             complete: false,
             started_unix_ms: unix_ms_now(),
             argv: without_secrets(&self.argv),
-            tool: Tool::this(),
-            machine: Machine::this(),
+            tool: this_tool(),
+            machine: this_machine(),
             runs: self.runs,
             notes: self.notes.clone(),
             cases: Vec::new(),
@@ -161,7 +169,7 @@ impl Series {
 
     fn write(&self, report: &mut SeriesReport, interrupt: &Interrupt) -> Result<(), WriteError> {
         report.sweep = (!self.sweep.is_empty()).then(|| self.sweep_table(&report.cases, interrupt));
-        write_directory(report, &self.directory)?;
+        write_files(report, report, &report.tool, &self.directory)?;
         self.json
             .iter()
             .try_for_each(|path| write_json(report, path))
@@ -187,7 +195,7 @@ impl Series {
                 },
             });
         let clusters = Vec::from_iter(self.contenders.iter().map(|side| side.name.as_str()));
-        SweepTable::of(&self.sweep, &clusters, &Vec::from_iter(points))
+        crate::commands::sweep::table(&self.sweep, &clusters, &Vec::from_iter(points))
     }
 
     fn case(
@@ -228,7 +236,7 @@ impl Series {
         let mut audit_failed = false;
         // A backlog pauses the consumers, which a warm-up does not, so their rates may differ.
         let plan = case.plan().ok().filter(|plan| plan.backlog.is_none());
-        let warmed_rate = plan.as_ref().map(warm_up_rate);
+        let warmed_rate = plan.as_ref().map(|plan| warm_up_rate(plan).to_string());
         let mut results_mb_per_s = vec![Vec::new(); self.contenders.len()];
         for run in 1..=self.runs {
             for (side, (contender, case)) in self.contenders.iter().zip(&cases).enumerate() {
@@ -251,8 +259,12 @@ impl Series {
                         failed_conditions.extend(report.failed_conditions.iter().map(named));
                         reports[side].push((run, path));
                         let mut steps = report.steps.iter();
-                        let warmed = steps.find(|step| Some(step.rate) == warmed_rate);
+                        let warmed = steps.find(|step| Some(&step.rate) == warmed_rate.as_ref());
                         results_mb_per_s[side].extend(warmed.map(|step| step.acked_mb_per_s));
+                        let has_next = run < self.runs || number + 1 < self.cases.len();
+                        if has_next && report.has_used_quota() {
+                            await_quota(interrupt);
+                        }
                     }
                     Err(failure) => {
                         audit_failed |= matches!(failure, Failure::Audit);
@@ -263,7 +275,7 @@ impl Series {
             }
         }
         for (warm_up, results) in warm_ups.iter_mut().flatten().zip(&results_mb_per_s) {
-            warm_up.check_against(results);
+            super::warm_up::check_against(warm_up, results);
         }
         let sides: Vec<Side> = self
             .contenders
@@ -279,7 +291,7 @@ impl Series {
         CaseReport {
             name: case.name().to_owned(),
             what: case.what().to_owned(),
-            subcommand: case.subcommand(),
+
             run: without_secrets(case.flags()),
             overridden: case.overridden().to_vec(),
             failures,
@@ -319,6 +331,7 @@ impl Series {
         if let Some(bootstrap) = &contender.bootstrap {
             flags.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
         }
+        flags.extend(contender.metrics.iter().map(MetricsUrl::flag));
         let (finished, problems) = match case.subcommand() {
             Subcommand::Run => {
                 let arguments = case.arguments(&flags).map_err(Failure::Series)?;
@@ -341,6 +354,15 @@ impl Series {
             None if !problems.is_empty() => Err(Failure::Ended(problems.join("; "))),
             None => Ok(finished.report),
         }
+    }
+}
+
+/// Keeps the quota that one run has used up out of the next run's results.
+fn await_quota(interrupt: &Interrupt) {
+    eprintln!("waiting for the quota");
+    let until = Instant::now() + run::QUOTA_WINDOW;
+    while Instant::now() < until && !interrupt.is_asked() {
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -1,17 +1,16 @@
 //! Warms up one cluster with one case's load, in rounds, until the `steadiness` module finds its performance steady or the time is up.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use corelog_report::model::warm_up::{Outcome, Round, Steadiness, WarmUpReport};
 
 use super::case::Case;
-use super::steadiness::{ROUNDS_MIN, Round, Steadiness, confirms, steadiness};
+use super::steadiness::{confirms, steadiness};
 use crate::commands::run::{self, RunError};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
-use crate::results::report::number;
+use crate::probe::broker_metrics::MetricsUrl;
 
 #[derive(Clone, Copy, Debug)]
 pub struct WarmUpLimits {
@@ -22,26 +21,6 @@ pub struct WarmUpLimits {
     pub round: Duration,
     /// The warm-up topic is deleted and created anew once its replicas hold this much payload, to bound disk usage.
     pub topic_bytes: u64,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct WarmUpReport {
-    /// Wall-clock time, including the creation and deletion of topics.
-    pub seconds: f64,
-    pub outcome: Outcome,
-    pub rounds: Vec<Round>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failure: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Outcome {
-    Skipped,
-    Interrupted,
-    Failed,
-    #[serde(untagged)]
-    Judged(Steadiness),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -72,79 +51,13 @@ impl WarmUpLimits {
     }
 }
 
-impl WarmUpReport {
-    pub fn skipped() -> Self {
-        Self {
-            seconds: 0.0,
-            outcome: Outcome::Skipped,
-            rounds: Vec::new(),
-            failure: None,
-        }
-    }
-
-    pub fn failed(reason: String) -> Self {
-        Self {
-            outcome: Outcome::Failed,
-            failure: Some(reason),
-            ..Self::skipped()
-        }
-    }
-
-    /// Withdraws the verdict `Steady` if the measured runs of the same load contradict it.
-    pub fn check_against(&mut self, results_mb_per_s: &[f64]) {
-        if self.outcome == Outcome::Judged(Steadiness::Steady)
-            && !results_mb_per_s.is_empty()
-            && !confirms(&self.rounds, results_mb_per_s)
-        {
-            self.outcome = Outcome::Judged(Steadiness::ResultDiffers);
-        }
-    }
-
-    /// Whether a warm-up was attempted and did not reach a steady state.
-    pub fn is_unsteady(&self) -> bool {
-        !matches!(
-            self.outcome,
-            Outcome::Skipped | Outcome::Judged(Steadiness::Steady)
-        )
-    }
-}
-
-impl fmt::Display for WarmUpReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verdict = match self.outcome {
-            Outcome::Skipped => return f.write_str("no warm-up for this case"),
-            Outcome::Interrupted => "NOT STEADY: interrupted".to_owned(),
-            Outcome::Failed => "NOT STEADY: the warm-up failed".to_owned(),
-            Outcome::Judged(Steadiness::Steady) => "steady".to_owned(),
-            Outcome::Judged(Steadiness::TooFewRounds) => format!(
-                "NOT STEADY: --warm-max allowed only {} of the {ROUNDS_MIN} rounds needed",
-                self.rounds.len()
-            ),
-            Outcome::Judged(Steadiness::ThroughputChanging) => {
-                "NOT STEADY: throughput was still changing at --warm-max".to_owned()
-            }
-            Outcome::Judged(Steadiness::ResultDiffers) => {
-                "NOT STEADY: the measured throughput is far from that of the warm-up".to_owned()
-            }
-            Outcome::Judged(Steadiness::CpuChanging) => {
-                "NOT STEADY: broker CPU per GB was still changing at --warm-max".to_owned()
-            }
-        };
-        write!(f, "warmed up for {:.0} s, {verdict}", self.seconds)?;
-        if let [first, .., last] = &self.rounds[..] {
-            write!(f, " (first round {first}; last round {last})")?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for Round {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} MB/s", number(self.acked_mb_per_s))?;
-        if let Some(cost) = self.broker_cpu_s_per_gb {
-            write!(f, ", {} CPU-s/GB", number(cost))?;
-        }
-        Ok(())
+/// Withdraws the verdict `Steady` if the measured runs of the same load contradict it.
+pub fn check_against(report: &mut WarmUpReport, results_mb_per_s: &[f64]) {
+    if report.outcome == Outcome::Judged(Steadiness::Steady)
+        && !results_mb_per_s.is_empty()
+        && !confirms(&report.rounds, results_mb_per_s)
+    {
+        report.outcome = Outcome::Judged(Steadiness::ResultDiffers);
     }
 }
 
@@ -160,12 +73,14 @@ trait Target {
 pub fn warm_up(
     case: &Case,
     bootstrap: &str,
+    metrics: &[MetricsUrl],
     limits: WarmUpLimits,
     interrupt: &Interrupt,
 ) -> WarmUpReport {
     let mut target = LoadedCluster {
         case,
         bootstrap,
+        metrics,
         interrupt,
         round: limits.round.min(limits.max.max(limits.min)),
         started: Instant::now(),
@@ -225,6 +140,7 @@ fn run_rounds(
 struct LoadedCluster<'a> {
     case: &'a Case,
     bootstrap: &'a str,
+    metrics: &'a [MetricsUrl],
     interrupt: &'a Interrupt,
     round: Duration,
     started: Instant,
@@ -234,11 +150,13 @@ struct LoadedCluster<'a> {
 
 impl Target for LoadedCluster<'_> {
     fn round(&mut self) -> Result<(Round, u64), WarmUpError> {
+        let prefix = self.case.plan().map_err(RunError::from)?.topic_prefix;
         let topic = self
             .topic
-            .get_or_insert_with(|| format!("corelog-perf-warm-up-{:08x}", rand::random::<u32>()));
+            .get_or_insert_with(|| format!("{prefix}warm-up-{:08x}", rand::random::<u32>()));
         let arguments = self.case.warm_up_round(self.bootstrap, topic, self.round);
-        let arguments = arguments.map_err(RunError::from)?;
+        let mut arguments = arguments.map_err(RunError::from)?;
+        arguments.broker_metrics = self.metrics.to_vec();
         let report = run::run_unwritten(&arguments, self.interrupt)?.report;
         if let Some(reason) = report.failure {
             return Err(WarmUpError::Round(reason));
@@ -369,7 +287,7 @@ mod tests {
             (&[], false),
         ] {
             let (mut report, _) = warm([18.0; 50], limits(3, 180));
-            report.check_against(results);
+            check_against(&mut report, results);
             assert_eq!(report.is_unsteady(), is_unsteady, "{results:?}");
         }
     }

@@ -1,16 +1,15 @@
 //! Shows the topics of a capture that decide a plan.
 
+use corelog_report::document::Document;
+use corelog_report::document::bars::{Bar, Group, Scale, bars};
+use corelog_report::document::charts::Chart;
+use corelog_report::document::series::Known;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::notation::{bytes, bytes_per_s, count, share};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::topic_load::SpaceRule;
 use corelog_sizing::topic_shares::TopicShare;
-use maud::{Html, html};
 
-use crate::output::columns::{Column, Columns};
-use crate::output::page::bars::{Bar, Group, Scale, bars};
-use crate::output::page::row;
-use crate::output::page::series::Known;
 use crate::output::plural::counted;
 
 const BARS_MAX: usize = 8;
@@ -41,7 +40,7 @@ pub fn line(estimate: &Estimate) -> Option<String> {
     ))
 }
 
-pub fn chart(estimate: &Estimate) -> Html {
+pub fn chart(estimate: &Estimate) -> Option<Chart> {
     let (shown, rest) = estimate
         .topics
         .split_at(estimate.topics.len().min(BARS_MAX));
@@ -105,24 +104,12 @@ fn heading(estimate: &Estimate) -> String {
     )
 }
 
-pub fn text(estimate: &Estimate, columns: Columns) -> String {
-    let rows = estimate.topics.iter().take(ROWS_MAX).map(|topic| {
-        vec![
-            format!("  {}", topic.name),
-            share(topic.share),
-            details(topic),
-        ]
-    });
-    format!(
-        "{}\n{}",
-        heading(estimate),
-        columns.table(&[Column::Name, Column::Number, Column::Prose], rows)
-    )
-}
-
-pub fn section(estimate: &Estimate) -> Html {
-    html! {
-        h2 { (heading(estimate)) }
-        @for topic in estimate.topics.iter().take(ROWS_MAX) { (row(&topic.name, &share(topic.share), &details(topic))) }
-    }
+pub fn write(out: &mut Document, estimate: &Estimate) {
+    let rows = estimate
+        .topics
+        .iter()
+        .take(ROWS_MAX)
+        .map(|topic| (&topic.name, share(topic.share), details(topic)));
+    out.heading(heading(estimate));
+    out.facts(rows);
 }

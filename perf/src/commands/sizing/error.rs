@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
+use corelog_report::analysis::sizing::error::MeasuredError;
 use corelog_sizing::groups::Groups;
 use corelog_sizing::machines::MachinesError;
-
-use crate::results::collection::CollectionError;
-use crate::results::report::StoredError;
+use corelog_sizing::notation::bytes;
 
 /// Why the input cannot be sized.
 #[derive(Debug, thiserror::Error)]
@@ -21,6 +20,8 @@ pub enum SizeError {
          --broker-metrics records a Corelog broker's cores, memory and disk size"
     )]
     RemoteBroker { flags: String },
+    #[error("--load {0}")]
+    LoadFile(#[from] crate::input::settings_file::FileError),
     #[error("--load {path}: {reason}")]
     Capture { path: PathBuf, reason: String },
     #[error("--{flag} must be at least 1s")]
@@ -76,38 +77,18 @@ pub enum SizeError {
         lost_count: u64,
         replication_factor: u64,
     },
+    #[error(
+    "the compression ratio of {ratio:.2} was measured with batches of {} before compression, and this load has batches of {}, which \
+     compress less; measure it with `run --batch-bytes {planned_bytes:.0}` and the same records, or set --compression-ratio",
+    bytes(*measured_bytes), bytes(*planned_bytes)
+)]
+    CompressionOfLargerBatches {
+        ratio: f64,
+        measured_bytes: f64,
+        planned_bytes: f64,
+    },
     #[error(transparent)]
     Measured(#[from] MeasuredError),
     #[error(transparent)]
     Machines(#[from] MachinesError),
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum MeasuredError {
-    #[error("--from {0}")]
-    Collection(#[from] CollectionError),
-    #[error("--from {0}")]
-    Report(#[from] StoredError),
-    #[error(
-        "--from: {first} and {second} measured different set-ups: {what} is {of_first} in the first and {of_second} in the second"
-    )]
-    Different {
-        first: PathBuf,
-        second: PathBuf,
-        what: &'static str,
-        of_first: String,
-        of_second: String,
-    },
-    #[error(
-        "--from {path}: the run shows no rate that lasts, because {why}; repeat it with a lower --rate or --rate search"
-    )]
-    NoLastingRate { path: PathBuf, why: String },
-    #[error("--from {path}: the report has no data for sizing: {missing}")]
-    Nothing { path: PathBuf, missing: String },
-    #[error(
-        "--from {path}: a versus report measured two brokers, so it must be the only --from; name one side's run directories instead"
-    )]
-    VersusNotAlone { path: PathBuf },
-    #[error("--case needs a report of versus or reproduce in --from")]
-    CaseWithoutSeries,
 }

@@ -1,26 +1,26 @@
 //! The first chart of every HTML sizing report: the resource utilization of the most loaded broker.
 
+use corelog_report::document::Document;
+use corelog_report::document::bars::{Bar, Group, Scale, bars};
+use corelog_report::document::series::{Known, Series};
 use corelog_sizing::constraint::ConstraintReport;
 use corelog_sizing::demand::LostBroker;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::notation::{bytes_per_s, count};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::walkthrough::{self, Walkthrough};
-use maud::{Html, html};
 
 use super::outcome::{Sides, Sizing};
 use crate::input::quantity::Percent;
-use crate::output::page::bars::{Bar, Group, Scale, bars};
-use crate::output::page::series::{Known, Series};
 use crate::output::plural::counted;
 
-/// Draws the utilization chart. Returns empty markup if no machine type in the `--machines` file can carry the load.
-pub fn chart(sizing: &Sizing) -> Html {
+/// Draws the utilization chart. Draws nothing if no machine type in the `--machines` file can carry the load.
+pub fn write_chart(out: &mut Document, sizing: &Sizing) {
     match (sizing, deciding_estimate(sizing)) {
-        (_, Some(estimate)) => of_estimate(estimate),
-        (Sizing::Sides(sides), None) => of_sides(sides),
-        (Sizing::Walkthrough(walkthrough), None) => of_assumptions(walkthrough),
-        (Sizing::Estimate(_) | Sizing::Machines(_), None) => html! {},
+        (_, Some(estimate)) => of_estimate(out, estimate),
+        (Sizing::Sides(sides), None) => of_sides(out, sides),
+        (Sizing::Walkthrough(walkthrough), None) => of_assumptions(out, walkthrough),
+        (Sizing::Estimate(_) | Sizing::Machines(_), None) => {}
     }
 }
 
@@ -47,7 +47,7 @@ fn brokers(estimate: &Estimate) -> String {
     counted(count(estimate.chosen_brokers.value), "broker")
 }
 
-fn of_estimate(estimate: &Estimate) -> Html {
+fn of_estimate(out: &mut Document, estimate: &Estimate) {
     let lost_count = estimate.demand.lost_broker_count.value;
     // The bar for several lost brokers includes their healing, and takes that bar's colour.
     let heals = estimate.answer.lost_broker == LostBroker::Heal && lost_count == 1;
@@ -79,10 +79,10 @@ fn of_estimate(estimate: &Estimate) -> Html {
     };
     let groups: Vec<Group> = resources(estimate).into_iter().map(group).collect();
     let caption = format!("The fullest of {}", brokers(estimate));
-    figure(&caption, &groups, estimate.headroom_percent)
+    figure(out, &caption, &groups, estimate.headroom_percent)
 }
 
-fn of_sides(sides: &Sides) -> Html {
+fn of_sides(out: &mut Document, sides: &Sides) {
     let series = Series::clusters(sides.sides.iter().map(|side| side.name.as_str()));
     let estimates = sides
         .sides
@@ -106,11 +106,11 @@ fn of_sides(sides: &Sides) -> Html {
             }
         }
     }
-    figure("The fullest broker of each cluster", &groups, headroom)
+    figure(out, "The fullest broker of each cluster", &groups, headroom)
 }
 
 /// Draws the chart for `size --reference` without `--from` reports. That example models only disk bandwidth, spread evenly over the brokers.
-fn of_assumptions(reference: &Walkthrough) -> Html {
+fn of_assumptions(out: &mut Document, reference: &Walkthrough) {
     let (part, load) = (&reference.text, walkthrough::demand(1));
     let stored = (load.ingest_bytes_per_s.value * load.replication_factor.value) as f64;
     let capacity = part.disk_bytes_per_s.value as f64;
@@ -125,13 +125,15 @@ fn of_assumptions(reference: &Walkthrough) -> Html {
     };
     let groups = [part.brokers.at_full, part.brokers.at_headroom_one_lost].map(group);
     let caption = format!("The fullest broker, at {}", bytes_per_s(capacity));
-    figure(&caption, &groups, reference.headroom_percent)
+    figure(out, &caption, &groups, reference.headroom_percent)
 }
 
-fn figure(caption: &str, groups: &[Group], headroom: Percent) -> Html {
+fn figure(out: &mut Document, caption: &str, groups: &[Group], headroom: Percent) {
     let target = Some(f64::from(headroom.hundredths) / f64::from(Percent::ALL.hundredths));
-    html! {
-        (bars(caption, groups, Scale::Utilization { target }))
-        @if !groups.is_empty() { p class="soft" { "The dashed line is the planned maximum of " (headroom) ", and the solid line is 100 %." } }
+    out.chart(|| bars(caption, groups, Scale::Utilization { target }));
+    if !groups.is_empty() {
+        out.note(format!(
+            "The dashed line is the planned maximum of {headroom}, and the solid line is 100 %."
+        ));
     }
 }

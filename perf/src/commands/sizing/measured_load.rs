@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use corelog_report::analysis::sizing::reported::{Reported, median};
+use corelog_report::analysis::sizing::run::MeasuredRun;
 use corelog_sizing::demand::{Demand, WritePath};
 use corelog_sizing::groups::Groups;
 use corelog_sizing::measured::Measured;
@@ -9,8 +11,12 @@ use corelog_sizing::notation::number;
 use corelog_sizing::source::{Source, Sourced};
 use corelog_sizing::topic_mix::TopicMix;
 
-use super::reported::{Reported, median};
-use super::run_report::RunReport;
+use super::error::SizeError;
+
+/// Larger batches compress hardly better: lz4 and snappy look back this far, and gzip half as far.
+const CODEC_WINDOW_BYTES: f64 = 65_536.0;
+/// Batches of this share of the measured size compress about as well.
+const SIMILAR_BATCH_SHARE_MIN: f64 = 0.5;
 
 #[derive(Default)]
 pub struct MeasuredLoad {
@@ -41,7 +47,7 @@ pub struct MeasuredLoad {
 impl MeasuredLoad {
     pub fn of(reports: &Reported) -> Self {
         let runs = &reports.runs;
-        let factor = |what, of: fn(&RunReport) -> Option<f64>| {
+        let factor = |what, of: fn(&MeasuredRun) -> Option<f64>| {
             let found = median(runs, what, 1e9, of)?;
             Some(Sourced::new(found.value as f64 / 1e9, found.source))
         };
@@ -52,13 +58,13 @@ impl MeasuredLoad {
                 runs,
                 "the messages of the run",
                 1.0,
-                RunReport::message_bytes,
+                MeasuredRun::message_bytes,
             ),
             compression_ratio: factor(
                 "payload per byte of the run's requests",
-                RunReport::compression_ratio,
+                MeasuredRun::compression_ratio,
             ),
-            framing_factor: factor("the requests of the run", RunReport::framing_factor),
+            framing_factor: factor("the requests of the run", MeasuredRun::framing_factor),
             write_path: write_path
                 .zip(configs)
                 .map(|(path, configs)| Sourced::new(path, configs.source)),
@@ -72,7 +78,7 @@ impl MeasuredLoad {
                 runs,
                 "the requests of the run",
                 1.0,
-                RunReport::request_bytes,
+                MeasuredRun::request_bytes,
             ),
             consumers_per_group: median(runs, "the consumers of the run", 1.0, |run| {
                 Some(run.consumers_per_group()? as f64)
@@ -81,11 +87,34 @@ impl MeasuredLoad {
                 runs,
                 "the commits of the run",
                 1e3,
-                RunReport::commit_interval_s,
+                MeasuredRun::commit_interval_s,
             ),
             is_replay: runs.iter().any(|(_, run)| run.is_replay()),
             ..Self::default()
         }
+    }
+
+    /// A ratio holds only for batches like those that it was measured with: a codec finds
+    /// repetitions only within a batch.
+    pub fn check_compression(&self, demand: &Demand) -> Result<(), SizeError> {
+        let ratio = &demand.compression_ratio;
+        let Some(measured) = self
+            .batch_bytes
+            .as_ref()
+            .filter(|_| ratio.source != Source::Flag && ratio.value > 1.0)
+        else {
+            return Ok(());
+        };
+        let [measured_bytes, planned_bytes] =
+            [measured.value, demand.stored_batch_bytes()].map(|bytes| bytes as f64 * ratio.value);
+        if planned_bytes >= SIMILAR_BATCH_SHARE_MIN * measured_bytes.min(CODEC_WINDOW_BYTES) {
+            return Ok(());
+        }
+        Err(SizeError::CompressionOfLargerBatches {
+            ratio: ratio.value,
+            measured_bytes,
+            planned_bytes,
+        })
     }
 
     pub fn busiest_topic_share(&self) -> f64 {

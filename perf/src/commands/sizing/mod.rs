@@ -1,45 +1,40 @@
 //! `corelog-perf size`: turns flags and reports into the inputs of `corelog-sizing`, and shows its answer.
 //!
-//! Owns: the flags, the reading of reports, and the text, JSON and page. Must never know: how a run measures, or how a broker count is
+//! Owns: the flags, and the text, JSON and page. Must never know: how a run measures, or how a broker count is
 //! calculated.
 
+mod answer;
 mod assumptions;
 mod broker_flags;
 mod captured_load;
-mod chart;
-mod client_cases;
+mod charts;
 mod cores_rows;
 mod deciding_topics;
+mod decision;
 mod disk_amount;
 mod error;
 mod flag_values;
 mod flags;
 mod fullest_broker;
 mod headline;
-mod lasting_rate;
 mod load_flags;
-mod measured;
-mod measured_cpu;
-mod measured_fan_out;
 mod measured_load;
-mod measured_writes;
-mod one_broker_report;
 mod outcome;
 mod page;
 mod print;
-mod provenance;
 mod ranking_text;
-mod report_files;
-mod reported;
-mod run_report;
 mod summary;
 #[cfg(test)]
 mod tests;
 mod tiering_flags;
-mod unit_cost_report;
 
 use std::path::{Path, PathBuf};
 
+use corelog_report::analysis::sizing::report_files::{self, Found};
+use corelog_report::analysis::sizing::reported::Reported;
+use corelog_report::analysis::sizing::{measured, measured_writes};
+use corelog_report::document::columns::Columns;
+use corelog_report::document::{Document, View};
 use corelog_sizing::broker_capacity::BrokerCapacity;
 use corelog_sizing::cpu::with_decompression;
 use corelog_sizing::defaults::UTILISATION_MAX;
@@ -49,21 +44,19 @@ use corelog_sizing::machines::{Machine, MachineList, MachinesError, Ranking};
 use corelog_sizing::measured::Measured;
 use corelog_sizing::walkthrough::{self, Walkthrough};
 
-pub use self::error::SizeError;
-pub use self::flags::{REFERENCE_FLAGS, SizeArgs};
-pub use self::outcome::Sizing;
-
 use self::broker_flags::{BrokerArgs, check_replication_factor};
 use self::captured_load::CapturedLoad;
 use self::measured_load::MeasuredLoad;
 use self::outcome::{Side, Sides};
-use self::report_files::Found;
-use self::reported::Reported;
 use self::summary::Summary;
 use self::tiering_flags::TieringArgs;
 use crate::input::quantity::Percent;
 use crate::input::text_file;
-use crate::output::columns::Columns;
+use crate::results::provenance::this_tool;
+
+pub use self::error::SizeError;
+pub use self::flags::{REFERENCE_FLAGS, SizeArgs};
+pub use self::outcome::Sizing;
 
 impl Sizing {
     /// The summary: the broker count, the limiting resource and the warnings, in at most 15 lines.
@@ -79,18 +72,24 @@ impl Sizing {
         }
     }
 
+    /// The answer on one screen. The reference estimate is its calculation, so it stays whole.
+    pub fn answer(&self, columns: Columns) -> String {
+        match self {
+            Self::Walkthrough(_) => self.text(columns),
+            _ => answer::text(self, columns),
+        }
+    }
+
     /// The whole text report: the summary, and then the detailed calculation.
     pub fn text(&self, columns: Columns) -> String {
         let derivation = match self {
-            Self::Estimate(estimate) => print::estimate(estimate, columns),
-            Self::Walkthrough(walkthrough) => print::walkthrough(walkthrough, columns),
-            Self::Machines(ranking) => ranking_text::text(ranking, columns),
             Self::Sides(sides) => {
                 let of_side =
                     |side: &Side| format!("== {} ==\n{}", side.name, side.sizing.text(columns));
                 let texts: Vec<_> = sides.sides.iter().map(of_side).collect();
                 texts.join("\n")
             }
+            _ => Document::text(columns, |out| print::derivation(out, self)),
         };
         let assumptions =
             summary::assumptions(self).map_or_else(String::new, |line| columns.fit(&line));
@@ -99,7 +98,7 @@ impl Sizing {
 
     /// Renders a self-contained HTML page.
     pub fn html(&self) -> String {
-        page::of(self)
+        page::Page(self).html(this_tool().label())
     }
 }
 
@@ -201,6 +200,7 @@ fn for_each_side(
             other_cases,
             sides,
         } => {
+            let target = sides.first().and_then(|(_, reports)| reports.target());
             let sized = sides
                 .into_iter()
                 .map(|(name, reports)| size(&reports).map(|sizing| Side { name, sizing }));
@@ -208,6 +208,7 @@ fn for_each_side(
                 schema: "corelog-perf-sizing-versus",
                 schema_version: 1,
                 case,
+                target,
                 other_cases,
                 sides: sized.collect::<Result<_, _>>()?,
             }))
@@ -223,6 +224,7 @@ fn inputs(
     let of_reports = || MeasuredLoad::of(reports);
     let load = capture.map_or_else(of_reports, |capture| capture.over(of_reports()));
     let mut demand = arguments.demand.demand(arguments.broker.brokers, &load)?;
+    load.check_compression(&demand)?;
     demand.tiering = arguments.tiering.tiering(&demand, None)?;
     let mut measured = measured::read(reports, &demand)?;
     if let (Some(lead), None) = (&mut measured.lead_ns_per_gb, of_reports().compression_ratio) {

@@ -20,6 +20,9 @@ pub struct Sides {
     pub schema: &'static str,
     pub schema_version: u32,
     pub case: String,
+    /// The latency limit at whose rate each side is planned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
     pub other_cases: Vec<String>,
     pub sides: Vec<Side>,
 }

@@ -1,7 +1,7 @@
-//! The text report of `size`.
+//! The calculation behind the answer of `size`.
 
-use std::fmt::{self, Write};
-
+use corelog_report::document::columns::Column;
+use corelog_report::document::{Document, Table};
 use corelog_sizing::constraint::ConstraintReport;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::line::Line;
@@ -9,8 +9,8 @@ use corelog_sizing::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, 
 use corelog_sizing::source::{Source, Sourced};
 use corelog_sizing::walkthrough::{Part, Walkthrough};
 
-use super::{cores_rows, deciding_topics};
-use crate::output::columns::{Column, Columns};
+use super::outcome::Sizing;
+use super::{charts, cores_rows, deciding_topics};
 use crate::output::plural::counted;
 
 pub const SYMBOLS: &str = "U is the peak ingest, I the same after compression, L its record batches (I times the framing factor), \
@@ -20,16 +20,14 @@ pub const SYMBOLS: &str = "U is the peak ingest, I the same after compression, L
 /// A name, a value and the value's source.
 pub type Row = (&'static str, String, String);
 
-pub fn estimate(estimate: &Estimate, columns: Columns) -> String {
-    let mut out = String::new();
-    write_estimate(&mut out, estimate, columns).expect("writing to a string does not fail");
-    columns.fit(&out)
-}
-
-pub fn walkthrough(walkthrough: &Walkthrough, columns: Columns) -> String {
-    let mut out = String::new();
-    write_walkthrough(&mut out, walkthrough, columns).expect("writing to a string does not fail");
-    columns.fit(&out)
+/// The calculation behind a result. Each side of a `versus` report has its own.
+pub fn derivation(out: &mut Document, sizing: &Sizing) {
+    match sizing {
+        Sizing::Estimate(estimate) => write_estimate(out, estimate),
+        Sizing::Walkthrough(walkthrough) => write_walkthrough(out, walkthrough),
+        Sizing::Machines(ranking) => super::ranking_text::write(out, ranking),
+        Sizing::Sides(_) => {}
+    }
 }
 
 /// The rows that describe the load.
@@ -426,60 +424,49 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
     ]
 }
 
-fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fmt::Result {
+fn write_estimate(out: &mut Document, estimate: &Estimate) {
     let brokers = counted(count(estimate.chosen_brokers.value), "broker");
     if !estimate.topics.is_empty() {
-        writeln!(out, "{}", deciding_topics::text(estimate, columns))?;
+        deciding_topics::write(out, estimate);
     }
-    writeln!(out, "Brokers needed")?;
+    out.heading("Brokers needed");
     let counts = count_rows(estimate).into_iter();
-    let counts = counts.map(|(what, brokers)| vec![format!("  {what}"), count(brokers)]);
-    writeln!(
-        out,
-        "{}",
-        columns.table(&[Column::Name, Column::Number], counts)
-    )?;
-    writeln!(out, "Utilization of the fullest of {brokers}")?;
+    out.facts(counts.map(|(what, brokers)| (what, count(brokers), String::new())));
+    out.chart(|| Some(charts::of_estimate(estimate)));
+    out.heading(format!("Utilization of the fullest of {brokers}"));
     let head = [vec!["all up".to_owned()], failure_names(estimate)].concat();
-    write_constraints(out, estimate, &head, columns, utilisations)?;
-    writeln!(
-        out,
-        "Demand, and the brokers that an even spread would need"
-    )?;
+    write_constraints(out, estimate, &head, utilisations);
+    out.heading("Demand, and the brokers that an even spread would need");
     let at_headroom = format!("at {}", estimate.headroom_percent);
     let head = ["demand", "per broker", "at 100 %", &at_headroom].map(str::to_owned);
-    write_constraints(out, estimate, &head, columns, |constraint| {
+    write_constraints(out, estimate, &head, |constraint| {
         vec![
             constraint.shown.cluster_needs.clone(),
             constraint.shown.broker_has.clone(),
             count(constraint.brokers_at_full),
             count(constraint.brokers_at_headroom),
         ]
-    })?;
+    });
     let formulas = estimate.constraints.iter().map(|constraint| {
         vec![
             format!("  {}", constraint.resource.name()),
             constraint.formula.to_owned(),
         ]
     });
-    write!(
-        out,
-        "{}",
-        columns.table(&[Column::Name, Column::Prose], formulas)
-    )?;
-    writeln!(out, "  {SYMBOLS}")?;
-    writeln!(out, "\nWith {brokers}")?;
-    write_rows(out, &consequence_rows(estimate), columns)?;
+    out.table(Table::new(&[Column::Name, Column::Prose]).rows(formulas));
+    out.line(format!("  {SYMBOLS}"));
+    out.heading(format!("With {brokers}"));
+    out.facts(consequence_rows(estimate));
     if let Some(bucket) = &estimate.bucket {
-        writeln!(out, "\nTiered storage")?;
-        write_lines(out, &bucket.lines, columns)?;
+        out.heading("Tiered storage");
+        write_lines(out, &bucket.lines);
     }
-    writeln!(out, "\nCores and fan-out")?;
-    write_rows(out, &cores_rows::rows(estimate), columns)?;
-    writeln!(out, "\nLoad")?;
-    write_rows(out, &demand_rows(estimate), columns)?;
-    writeln!(out, "\nOne broker")?;
-    write_rows(out, &broker_rows(estimate), columns)?;
+    out.heading("Cores and fan-out");
+    out.facts(cores_rows::rows(estimate));
+    out.heading("Load");
+    out.facts(demand_rows(estimate));
+    out.heading("One broker");
+    out.facts(broker_rows(estimate));
     write_remarks(out, &estimate.remarks)
 }
 
@@ -513,83 +500,69 @@ pub fn utilisations(constraint: &ConstraintReport) -> Vec<String> {
 
 /// A table with one row per resource.
 fn write_constraints(
-    out: &mut String,
+    out: &mut Document,
     estimate: &Estimate,
     head: &[String],
-    columns: Columns,
     cells_of: impl Fn(&ConstraintReport) -> Vec<String>,
-) -> fmt::Result {
+) {
     let laid_out = [vec![Column::Name], vec![Column::Range; head.len()]].concat();
     let head = [vec![String::new()], head.to_vec()].concat();
     let rows = estimate.constraints.iter().map(|constraint| {
         let name = format!("  {}", constraint.resource.name());
         [vec![name], cells_of(constraint)].concat()
     });
-    writeln!(
-        out,
-        "{}",
-        columns.table(&laid_out, std::iter::once(head).chain(rows))
-    )
+    out.table(Table::new(&laid_out).head(head).rows(rows));
+    out.blank();
 }
 
-fn write_rows(out: &mut String, rows: &[Row], columns: Columns) -> fmt::Result {
-    let rows = rows.iter().map(|(name, value, source)| {
-        let (value, source) = (value.clone(), source.clone());
-        vec![format!("  {name}"), value, source]
-    });
-    let laid_out = [Column::Name, Column::Number, Column::Prose];
-    write!(out, "{}", columns.table(&laid_out, rows))
-}
-
-fn write_remarks(out: &mut String, remarks: &[String]) -> fmt::Result {
+fn write_remarks(out: &mut Document, remarks: &[String]) {
     if !remarks.is_empty() {
-        writeln!(out, "\nRemarks")?;
+        out.heading("Remarks");
     }
     remarks
         .iter()
-        .try_for_each(|remark| writeln!(out, "  {remark}"))
+        .for_each(|remark| out.line(format!("  {remark}")))
 }
 
-fn write_walkthrough(out: &mut String, walkthrough: &Walkthrough, columns: Columns) -> fmt::Result {
-    writeln!(out, "The reference estimate")?;
-    write_lines(out, &walkthrough.text.in_the_text, columns)?;
-    writeln!(out, "\nFailures and headroom")?;
-    write_lines(out, &walkthrough.text.left_out, columns)?;
-    writeln!(out, "\nWith tiered storage")?;
-    write_lines(out, &walkthrough.text.tiered, columns)?;
+fn write_walkthrough(out: &mut Document, walkthrough: &Walkthrough) {
+    out.heading("The reference estimate");
+    write_lines(out, &walkthrough.text.in_the_text);
+    out.heading("Failures and headroom");
+    write_lines(out, &walkthrough.text.left_out);
+    out.heading("With tiered storage");
+    write_lines(out, &walkthrough.text.tiered);
+    out.chart(|| Some(charts::of_reference(walkthrough)));
     match &walkthrough.measured {
-        Some(part) => write_measured(out, part, columns),
-        None => Ok(()),
+        Some(part) => write_measured(out, part),
+        None => {}
     }
 }
 
-fn write_measured(out: &mut String, part: &Part, columns: Columns) -> fmt::Result {
-    writeln!(out, "\nThe estimate with measured inputs")?;
-    writeln!(
-        out,
+fn write_measured(out: &mut Document, part: &Part) {
+    out.heading("The estimate with measured inputs");
+    out.line(format!(
         "  write rate per broker: {} ({})",
         bytes_per_s(part.disk_bytes_per_s.value as f64),
         part.disk_bytes_per_s.source
-    )?;
+    ));
     for remark in &part.remarks {
-        writeln!(out, "  {remark}")?;
+        out.line(format!("  {remark}"));
     }
-    write_lines(out, &part.in_the_text, columns)?;
-    writeln!(out, "\nFailures and headroom, with measured inputs")?;
-    write_lines(out, &part.left_out, columns)?;
-    write_lines(out, &part.cpu, columns)?;
-    writeln!(out, "\nWith tiered storage and measured inputs")?;
-    write_lines(out, &part.tiered, columns)
+    write_lines(out, &part.in_the_text);
+    out.heading("Failures and headroom, with measured inputs");
+    write_lines(out, &part.left_out);
+    write_lines(out, &part.cpu);
+    out.heading("With tiered storage and measured inputs");
+    write_lines(out, &part.tiered)
 }
 
-fn write_lines(out: &mut String, lines: &[Line], columns: Columns) -> fmt::Result {
+fn write_lines(out: &mut Document, lines: &[Line]) {
     let rows = lines.iter().map(|line| {
         let formula = match &line.remark {
             Some(remark) => format!("= {}\n({remark})", line.formula),
             None => format!("= {}", line.formula),
         };
-        vec![format!("  {}", line.label), line.shown.clone(), formula]
+        (line.label, line.shown.clone(), formula)
     });
-    let laid_out = [Column::Name, Column::Number, Column::Prose];
-    write!(out, "{}", columns.table(&laid_out, rows))
+    out.facts(rows);
 }

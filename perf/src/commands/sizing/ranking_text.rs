@@ -1,9 +1,13 @@
-//! A ranking of machine types as text.
+//! A ranking of machine types .
 
+use corelog_report::document::bars::{Bar, Group, Scale, bars};
+use corelog_report::document::charts::Chart;
+use corelog_report::document::columns::Column;
+use corelog_report::document::series::Known;
+use corelog_report::document::{Document, Table};
 use corelog_sizing::machines::{Ranked, Ranking, Volume};
 use corelog_sizing::notation::{bytes, bytes_per_s, count};
 
-use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 
 pub const UNSUITABLE: &str = "Cannot carry the load";
@@ -16,26 +20,11 @@ pub fn heading(ranking: &Ranking) -> String {
 }
 
 /// Renders the ranking of machine types, which is printed after the summary.
-pub fn text(ranking: &Ranking, columns: Columns) -> String {
-    let mut parts = Vec::new();
+pub fn write(out: &mut Document, ranking: &Ranking) {
     if !ranking.ranked.is_empty() {
-        let header = [
-            "Machine", "Brokers", "Total", "Machines", "Storage", "Traffic", "Limit",
-        ];
-        let rows = ranking.ranked.iter().map(|ranked| {
-            let cost = ranked.cost_per_month;
-            let mut cells = vec![ranked.name.clone(), count(ranked.brokers)];
-            cells.extend([cost.total, cost.machines, cost.all_storage()].map(whole));
-            cells.push(cost.cross_rack.map_or_else(|| "?".to_owned(), whole));
-            cells.push(ranked.limited_by.name().to_owned());
-            cells
-        });
-        let layout = [&[Column::Name][..], &[Column::Number; 5], &[Column::Name]].concat();
-        let table = columns.table(
-            &layout,
-            std::iter::once(header.map(String::from).to_vec()).chain(rows),
-        );
-        parts.push(format!("{}\n{table}", cost_heading(ranking)));
+        out.heading(cost_heading(ranking));
+        out.chart(|| costs(ranking));
+        out.table(cost_table(&ranking.ranked));
     }
     let volumes = ranking
         .ranked
@@ -43,8 +32,8 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
         .filter_map(|ranked| Some(vec![format!("  {}", ranked.name), volume(ranked.volume?)]));
     let volumes: Vec<_> = volumes.collect();
     if !volumes.is_empty() {
-        let table = columns.table(&[Column::Name, Column::Prose], volumes);
-        parts.push(format!("Volume of each broker, sized to the load\n{table}"));
+        out.heading("Volume of each broker, sized to the load");
+        out.table(Table::new(&[Column::Name, Column::Prose]).rows(volumes));
     }
     let unsuitable = ranking
         .unsuitable
@@ -61,10 +50,26 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
         ("Remarks", ranking.warnings.clone()),
     ] {
         if !lines.is_empty() {
-            parts.push(columns.fit(&format!("{heading}\n  {}", lines.join("\n  "))));
+            out.heading(heading);
+            lines.iter().for_each(|line| out.line(format!("  {line}")));
         }
     }
-    parts.join("\n")
+}
+
+pub fn cost_table(machines: &[Ranked]) -> Table {
+    let header = [
+        "Machine", "Brokers", "Total", "Machines", "Storage", "Traffic", "Limit",
+    ];
+    let rows = machines.iter().map(|ranked| {
+        let cost = ranked.cost_per_month;
+        let mut cells = vec![ranked.name.clone(), count(ranked.brokers)];
+        cells.extend([cost.total, cost.machines, cost.all_storage()].map(whole));
+        cells.push(cost.cross_rack.map_or_else(|| "?".to_owned(), whole));
+        cells.push(ranked.limited_by.name().to_owned());
+        cells
+    });
+    let layout = [&[Column::Name][..], &[Column::Number; 5], &[Column::Name]].concat();
+    Table::new(&layout).head(header).rows(rows)
 }
 
 pub fn cost_heading(ranking: &Ranking) -> String {
@@ -74,22 +79,6 @@ pub fn cost_heading(ranking: &Ranking) -> String {
     format!(
         "Cost{currency} per month of {} hours",
         ranking.hours_per_month
-    )
-}
-
-pub fn breakdown(ranking: &Ranking, ranked: &Ranked) -> String {
-    let cost = ranked.cost_per_month;
-    let each = ranked.volume.map_or_else(String::new, |sized| {
-        format!(" with volumes of {}", volume(sized))
-    });
-    format!(
-        "{}{each}, limited by {}. Machines {}, storage {}, cross-rack traffic {}.",
-        counted(count(ranked.brokers), "broker"),
-        ranked.limited_by.name(),
-        money(ranking, cost.machines),
-        money(ranking, cost.all_storage()),
-        cost.cross_rack
-            .map_or_else(|| "not priced".to_owned(), |cost| money(ranking, cost))
     )
 }
 
@@ -112,4 +101,31 @@ pub fn money(ranking: &Ranking, amount: f64) -> String {
 
 fn whole(amount: f64) -> String {
     count(amount.round() as u64)
+}
+
+/// The cost chart shows at most this many machine types, because a cloud's price list has hundreds.
+const COST_BARS_MAX: usize = 10;
+
+fn costs(ranking: &Ranking) -> Option<Chart> {
+    let groups = ranking.ranked.iter().take(COST_BARS_MAX).map(|ranked| {
+        let cost = ranked.cost_per_month;
+        let parts = [
+            (Known::Machines, Some(cost.machines)),
+            (Known::Storage, Some(cost.all_storage())),
+            (Known::Traffic, cost.cross_rack),
+        ];
+        let parts = parts
+            .into_iter()
+            .filter_map(|(series, cost)| Some((series.into(), cost?)));
+        Group {
+            label: format!(
+                "{}, {}",
+                ranked.name,
+                counted(count(ranked.brokers), "broker")
+            ),
+            bars: vec![Bar::stacked(parts.collect(), money(ranking, cost.total))],
+        }
+    });
+    let groups: Vec<Group> = groups.collect();
+    bars("The cheapest clusters", &groups, Scale::Shared)
 }

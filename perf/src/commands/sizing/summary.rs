@@ -1,5 +1,6 @@
 //! The summary of a sizing result. It comes before the detailed calculation, in both the text and the HTML report.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::capacity::{Capacity, Carried};
 use corelog_sizing::demand::LostBroker;
 use corelog_sizing::estimate::{Assumption, Estimate};
@@ -13,8 +14,7 @@ use super::flags::REFERENCE_FLAGS;
 use super::fullest_broker::deciding_estimate;
 use super::outcome::{Sides, Sizing};
 use super::ranking_text::{heading, money, volume};
-use super::{cores_rows, deciding_topics, headline};
-use crate::output::columns::Columns;
+use super::{cores_rows, deciding_topics, decision, headline};
 use crate::output::plural::counted;
 
 /// The summary's maximum length. Warnings that do not fit are only counted, and the detailed calculation lists them all at its end.
@@ -177,8 +177,14 @@ impl Summary {
         for side in &sides.sides {
             let summary = Self::of(&side.sizing);
             let mut line = format!("{}: {}", side.name, summary.headline);
-            if let Sizing::Estimate(estimate) = &side.sizing {
-                line = format!("{line} {}", deciding(estimate));
+            match (&side.sizing, deciding_estimate(&side.sizing)) {
+                (Sizing::Estimate(_), Some(estimate)) => {
+                    line = format!("{line} {}", deciding(estimate))
+                }
+                (Sizing::Machines(_), Some(estimate)) => {
+                    line = format!("{line} {} {}", headline::of(estimate), deciding(estimate))
+                }
+                _ => {}
             }
             details.push(line);
             let named = |warning| format!("{}: {warning}", side.name);
@@ -190,8 +196,9 @@ impl Summary {
                 sides.other_cases.join(", ")
             ));
         }
+        let headline = decision::headline(sides);
         Self {
-            headline: format!("Both sides of the case '{}'", sides.case),
+            headline,
             details,
             warnings,
         }
@@ -328,7 +335,7 @@ fn limiting_resource(estimate: &Estimate) -> String {
     )
 }
 
-fn load(estimate: &Estimate) -> String {
+pub fn load(estimate: &Estimate) -> String {
     let demand = &estimate.demand;
     if demand.topics.is_some() {
         let replicas = number(1.0 + demand.followers().count());

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 
 use super::SweepError;
 use crate::input::spelling::{did_you_mean, nearest};
-use crate::results::report::provenance::without_secret;
+use crate::results::provenance::without_secret;
 
 pub const FLAG: &str = "--sweep";
 

@@ -1,32 +1,12 @@
-//! The results of a sweep: one row for each step, point and cluster.
+//! Collects the results of a sweep: one row for each step, point and cluster.
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use corelog_report::model::comparison::{Cell, Comparison, Row};
+use corelog_report::model::metric::Metric;
+use corelog_report::model::sweep::{COLUMNS, Outcome, SweepRow, SweepTable};
 
 use super::{Point, Sweep};
-use crate::results::compare::{Cell, Comparison, Metric, Row};
-
-/// The metrics of the table with their headings, in the order of its columns.
-pub(super) const COLUMNS: [(Metric, &str); 6] = [
-    (Metric::Throughput, "MB/s"),
-    (Metric::Fetch, "read MB/s"),
-    (Metric::P50, "p50 ms"),
-    (Metric::P99, "p99 ms"),
-    (Metric::EndToEndP99, "e2e p99"),
-    (Metric::BrokerCpu, "CPU-s/GB"),
-];
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Outcome {
-    Measured,
-    /// The runs ended without a result, as a search that finds no rate does.
-    NoResult,
-    Failed,
-    Interrupted,
-    NotRun,
-}
 
 /// What a series knows about one point.
 pub struct PointResult<'a> {
@@ -41,52 +21,21 @@ pub struct PointResult<'a> {
     pub without_runs: Outcome,
 }
 
-#[derive(Clone, Debug, Serialize)]
-pub struct SweepTable {
-    /// The swept flags or configs.
-    pub(super) names: Vec<String>,
-    pub(super) rows: Vec<SweepRow>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct SweepRow {
-    pub case: String,
-    /// One for each of the table's `names`.
-    pub values: Vec<String>,
-    /// None unless the series has several clusters.
-    pub cluster: Option<String>,
-    #[serde(rename = "stretch")]
-    pub phase: Option<String>,
-    pub outcome: Outcome,
-    pub sustainable: Option<bool>,
-    pub why_not_sustainable: Option<String>,
-    pub results: BTreeMap<Metric, Cell>,
-    #[serde(skip)]
-    pub workload: String,
-    /// The point as text, such as `acks=1, partitions=16`.
-    #[serde(skip)]
-    pub settings: String,
-    #[serde(skip)]
-    pub step: usize,
-}
-
-impl SweepTable {
-    /// `clusters` are the names of the comparisons' sides.
-    pub fn of(sweep: &Sweep, clusters: &[&str], points: &[PointResult<'_>]) -> Self {
-        let mut rows = Vec::new();
-        for of_workload in points.chunk_by(|one, other| one.workload == other.workload) {
-            let start = rows.len();
-            for point in of_workload {
-                for side in 0..clusters.len() {
-                    rows.extend(rows_of(point, clusters, side));
-                }
+/// `clusters` are the names of the comparisons' sides.
+pub fn table(sweep: &Sweep, clusters: &[&str], points: &[PointResult<'_>]) -> SweepTable {
+    let mut rows = Vec::new();
+    for of_workload in points.chunk_by(|one, other| one.workload == other.workload) {
+        let start = rows.len();
+        for point in of_workload {
+            for side in 0..clusters.len() {
+                rows.extend(rows_of(point, clusters, side));
             }
-            // Points are compared at the same step, so those rows are neighbours.
-            rows[start..].sort_by_key(|row| row.step);
         }
-        let names = sweep.names();
-        Self { names, rows }
+        // Points are compared at the same step, so those rows are neighbours.
+        rows[start..].sort_by_key(|row| row.step);
     }
+    let names = sweep.names();
+    SweepTable { names, rows }
 }
 
 /// The load steps. A run without producers has its reads instead.
@@ -148,30 +97,4 @@ fn rows_of(point: &PointResult<'_>, clusters: &[&str], side: usize) -> Vec<Sweep
         return vec![empty(Outcome::NoResult)];
     }
     rows
-}
-
-impl SweepRow {
-    /// The offered rate, such as `max` or `10.0 MB/s`. None for a read or without a result.
-    pub fn rate(&self) -> Option<&str> {
-        self.phase.as_ref()?.strip_prefix("produce, ")
-    }
-
-    /// The metric that the step was made to measure. A fixed rate decides the throughput itself.
-    pub fn main_metric(&self) -> Metric {
-        match self.rate() {
-            None => Metric::Fetch,
-            Some(rate) if rate == "max" || rate.starts_with("search") => Metric::Throughput,
-            Some(_) => Metric::P99,
-        }
-    }
-
-    /// Names the row in a sentence, such as `kafka with acks=1, partitions=16`.
-    pub fn label(&self) -> String {
-        let workload = Some(self.workload.as_str()).filter(|name| !name.is_empty());
-        let owners = Vec::from_iter(self.cluster.as_deref().into_iter().chain(workload));
-        if owners.is_empty() {
-            return self.settings.clone();
-        }
-        format!("{} with {}", owners.join(" in "), self.settings)
-    }
 }

@@ -1,12 +1,16 @@
 //! Tests the flags of a sweep, and its table with made-up reports.
 
 use clap::{Args, Command};
+use corelog_report::analysis::compare::side::{LaggedLatencies, Side};
+use corelog_report::document::View;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::comparison::Comparison;
+use corelog_report::model::series::SeriesReport;
+use corelog_report::model::sweep::Outcome;
+use corelog_report::sample;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::output::columns::Columns;
-use crate::results::compare::{Comparison, LaggedLatencies, Side};
-use crate::results::report::sample;
 use crate::setup::run_flags::{RunArgs, name_and_value};
 
 fn parse(swept: &str, others: &str) -> Result<Sweep, SweepError> {
@@ -116,11 +120,16 @@ fn only_a_rate_that_lasts_leads_the_table_and_a_point_without_runs_keeps_its_row
         comparison: comparisons.get(index),
         without_runs: Outcome::NotRun,
     });
-    let table = SweepTable::of(&sweep, &["run"], &Vec::from_iter(results));
+    let table = table(&sweep, &["run"], &Vec::from_iter(results));
     let answer = table.answer();
     let expected = "The highest throughput at max is 50.0 MB/s (partitions=3), and the lowest is 30.0 MB/s (partitions=2).";
     assert!(answer.starts_with(expected), "{answer}");
-    for output in [table.text(Columns::WIDE), table.html_table().into_string()] {
+    let series = SeriesReport {
+        complete: true,
+        sweep: Some(table),
+        ..SeriesReport::default()
+    };
+    for output in [series.text(Columns::WIDE), series.html("")] {
         for part in [
             "partitions=1 at max: NOT SUSTAINABLE: followers fell behind",
             "not run",
@@ -129,13 +138,8 @@ fn only_a_rate_that_lasts_leads_the_table_and_a_point_without_runs_keeps_its_row
             assert!(output.contains(part), "{part}: {output}");
         }
     }
-    assert!(
-        table
-            .html_chart()
-            .into_string()
-            .contains("90.0 MB/s, not sustainable")
-    );
-    let text = table.text(Columns::OF_A_FILE);
+    assert!(series.html("").contains("90.0 MB/s, not sustainable"));
+    let text = series.text(Columns::OF_A_FILE);
     assert!(
         text.lines().all(|line| line.chars().count() <= 80),
         "{text}"

@@ -8,16 +8,17 @@
 
 use std::time::Duration;
 
+use corelog_report::model::run::Report;
+use corelog_report::model::unit_costs::{Measurement, WriteFactor};
+
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Measures, Shape, run_arguments};
+use super::measurement::{self, Measures, Shape, run_arguments};
 use super::quiet::Quiet;
-use super::write_factor::WriteFactor;
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
-use crate::results::report::Report;
 
 const BATCH_BYTES: [u64; 6] = [1_024, 4_096, 16_384, 32_768, 131_072, 1_000_000];
 

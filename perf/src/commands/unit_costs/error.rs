@@ -1,11 +1,11 @@
 //! The errors of `corelog-perf unit-costs`.
 
 use corelog_client::security::SecurityConfigError;
+use corelog_report::write::OccupiedError;
 
 use crate::commands::run::RunError;
 use crate::input::quantity::Bytes;
 use crate::kafka::client::error::ClientError;
-use crate::results::report::OccupiedError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum UnitCostsError {
@@ -49,8 +49,8 @@ pub enum UnitCostsError {
     )]
     FlushIncomplete { attempts: usize },
     #[error(
-        "cannot measure the broker's CPU and memory: found no readable broker process on this machine; set --broker-pid, \
-         or --broker-metrics for remote brokers"
+        "cannot measure the broker's CPU and memory: every broker needs a readable process on this machine, \
+         or its endpoint in --broker-metrics"
     )]
     NoCpu,
     #[error(

@@ -1,19 +1,12 @@
 //! Fits two unit costs to measured points by least squares.
 
-use serde::Serialize;
+use corelog_report::model::unit_costs::Fit;
 
 /// The amounts of two kinds of work, and their total cost.
 #[derive(Clone, Copy, Debug)]
 pub struct Point {
     pub amounts: [f64; 2],
     pub cost: f64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Fit {
-    pub unit_costs: [f64; 2],
-    /// The largest error at any point, as a fraction of that point's cost.
-    pub residual_max: f64,
 }
 
 /// Finds the unit costs with the least sum of squared relative errors. If one cost would be negative, it is set to 0 and the other is

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 use corelog_client::security::SecurityArguments;
+use corelog_report::write::check_free;
 
 use super::error::UnitCostsError;
-use crate::input::bootstrap;
-use crate::input::quantity;
+use crate::input::{bootstrap, quantity};
 use crate::probe::broker_metrics::MetricsUrl;
-use crate::results::report::check_free;
 
 #[derive(Args, Clone)]
 pub struct UnitCostsArgs {

@@ -3,26 +3,27 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::cost::{Check, Costs, Load, Segment};
+use corelog_report::model::run::{ReadKind, ReadReport, Report};
+use corelog_report::model::schema::{SCHEMA_VERSION, Schema};
+use corelog_report::model::unit_costs::{
+    Absent, AtLargeBatches, Check, Costs, Fit, Fits, Load, Measurement, PartitionCosts, ReadCost,
+    ReadFrom, ReplicationCosts, Segment, TlsCost, UnitCostsReport,
+};
+
 use super::disk_writes::{DiskWrites, WriteFactors};
 use super::error::UnitCostsError;
-use super::fit::{Fit, Point, fit};
+use super::fit::{Point, fit};
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Measures, Shape};
+use super::measurement::{self, Measures, Shape};
 use super::partitions::Partitions;
 use super::quiet::Quiet;
 use super::replication_runs::ReplicationRuns;
-use super::report::{
-    Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
-    SCHEMA_VERSION, UnitCostsReport,
-};
-use super::tls::{self, TlsCost};
+use super::tls;
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
-use crate::results::report::provenance::without_secrets;
-use crate::results::report::{ReadKind, ReadReport, Report};
+use crate::results::provenance::without_secrets;
 
 /// The batch sizes of the runs to which the cost model is fitted, from large to small. Comparing their CPU use gives the cost per request.
 const BATCH_BYTES: [u64; 3] = [1_000_000, 131_072, 32_768];
@@ -372,21 +373,21 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         .into_iter()
         .filter(|_| parts.replication.is_none())
         .map(|cost| Absent {
-            cost,
+            cost: cost.to_owned(),
             reason:
                 "needs three brokers, local or with Corelog's --broker-metrics, and no --broker-pid"
                     .to_owned(),
         })
         .collect();
     let write_factors = parts.write_factors.unwrap_or_else(|reason| {
-        let cost = "write factor";
+        let cost = "write factor".to_owned();
         absent.push(Absent { cost, reason });
         Vec::new()
     });
     let mut remarks = Vec::new();
     match parts.reads.iter().find(|read| read.what == ReadFrom::Start) {
         None => absent.push(Absent {
-            cost: "c_cold",
+            cost: "c_cold".to_owned(),
             reason: "could not read the log from its start".to_owned(),
         }),
         Some(read) if read.from_disk < COLD_FROM => remarks.push(format!(
@@ -427,7 +428,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
     let mut provenance = last.provenance;
     provenance.argv = without_secrets(&flags.argv);
     UnitCostsReport {
-        schema: SCHEMA,
+        schema: Schema::UnitCosts.name().to_owned(),
         schema_version: SCHEMA_VERSION,
         complete: true,
         valid: reason.is_none(),
@@ -451,7 +452,9 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::IdleWindow;
+
+    use corelog_report::model::unit_costs::IdleWindow;
+
     use super::*;
 
     fn known() -> Costs {

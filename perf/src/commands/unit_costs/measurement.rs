@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use corelog_report::model::run::{AuditOutcome, Report};
+use corelog_report::model::unit_costs::{DISK_WRITES_MESSAGE_BYTES, Measurement};
 
-use super::cost::Load;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use crate::commands::run::run_unwritten;
 use crate::input::interrupt::Interrupt;
 use crate::probe::broker_metrics::MetricsUrl;
-use crate::results::report::{AuditOutcome, Report};
 use crate::setup::run_flags::RunArgs;
 
 /// The producers' `linger.ms`: long enough that every batch fills, so that requests have the intended size.
@@ -21,9 +20,6 @@ const RATE_MET: f64 = 0.97;
 
 /// One stall of the disk can make a short run miss its rate. After this many misses the command fails with `RateMissed`.
 const RATE_ATTEMPTS_MAX: usize = 5;
-
-/// The record size of the runs that measure disk writes per payload byte. One such record with its framing fits a batch of 1 KiB.
-pub const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
 /// The purpose of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,37 +45,6 @@ pub struct Shape {
     pub reads_back: bool,
     pub replication_factor: u16,
     pub measures: Measures,
-}
-
-/// The broker's results in the measured window of one run.
-#[derive(Clone, Debug, Serialize)]
-pub struct Measurement {
-    pub name: String,
-    /// The equivalent `corelog-perf run` command line.
-    pub argv: Vec<String>,
-    pub seconds: f64,
-    pub partitions: u32,
-    pub produced_mb_per_s: f64,
-    pub produce_requests_per_s: f64,
-    pub consumed_mb_per_s: f64,
-    pub fetches_per_s: f64,
-    pub broker_cpu_s: f64,
-    pub broker_cores: f64,
-    /// The broker's resident memory at the end of the window.
-    pub broker_rss_bytes: u64,
-    /// Share of the machine's cores that other programs used.
-    pub others: f64,
-}
-
-impl Measurement {
-    pub fn load(&self) -> Load {
-        Load {
-            partitions: f64::from(self.partitions),
-            produced_gb_per_s: self.produced_mb_per_s / 1e3,
-            produce_requests_per_s: self.produce_requests_per_s,
-            consumed_gb_per_s: self.consumed_mb_per_s / 1e3,
-        }
-    }
 }
 
 /// Builds the arguments of a run against this cluster that writes no report files.
@@ -236,10 +201,12 @@ fn measurement(shape: &Shape, report: &Report) -> Result<Measurement, UnitCostsE
 
 #[cfg(test)]
 mod tests {
+
+    use clap::Parser;
+    use corelog_report::sample;
+
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::results::report::sample;
-    use clap::Parser;
 
     fn flags(more: &[&str]) -> UnitCostsArgs {
         let argv = ["corelog-perf", "unit-costs"].iter().chain(more);

@@ -3,27 +3,16 @@
 //!
 //! This module chooses the loads, fits the model and validates it, but does not know how a run measures. It runs on the main thread.
 
-mod cost;
 mod disk_writes;
 mod error;
 mod fit;
 mod flags;
 mod measure;
 mod measurement;
-mod page;
 mod partitions;
-mod print;
 mod quiet;
-mod replica_cost;
 mod replication_runs;
-mod report;
 mod tls;
-mod write_factor;
 
 pub use self::flags::UnitCostsArgs;
 pub use self::measure::measure;
-pub use self::measurement::DISK_WRITES_MESSAGE_BYTES;
-pub use self::page::page;
-pub use self::print::text;
-pub use self::replica_cost::ReplicaCost;
-pub use self::write_factor::WriteFactor;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use corelog_report::model::unit_costs::{IdleWindow, Measurement, PartitionCosts};
+
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Measures, Shape, run_arguments};
-use super::report::{IdleWindow, PartitionCosts};
+use super::measurement::{self, Measures, Shape, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
@@ -102,13 +103,5 @@ impl Partitions<'_> {
             broker_cores: used.cpu_s / seconds,
             broker_rss_bytes: used.rss_bytes.ok_or(UnitCostsError::NoCpu)?,
         })
-    }
-}
-
-impl PartitionCosts {
-    /// The CPU use of one idle partition. It is 0 if it is too small to measure.
-    pub fn cores_each(&self) -> f64 {
-        let more = self.idle.broker_cores - self.before.broker_cores;
-        more.max(0.0) / f64::from(self.count)
     }
 }

@@ -2,20 +2,21 @@
 //! replication factor 3 over 1, with leaders spread evenly, gives their sum. To split that sum, one broker leads all partitions, first alone and
 //! then with two followers. Brokers are busier in these two runs and so spend less CPU per byte, so the runs give only the ratio of the two costs.
 
-use super::cost::{ByteCheck, Check, Costs, Part};
+use corelog_report::model::run::Report;
+use corelog_report::model::unit_costs::{
+    ByteCheck, Check, Costs, Measurement, Part, ReplicaCost, ReplicationCosts,
+};
+
 use super::disk_writes::ACK_BUFFER_WAIT;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Shape, run_arguments};
+use super::measurement::{self, Shape, run_arguments};
 use super::quiet::Quiet;
-use super::replica_cost::ReplicaCost;
-use super::report::ReplicationCosts;
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::security;
 use crate::probe::broker_metrics::MetricsUrl;
-use crate::results::report::Report;
 
 const REPLICATION_FACTOR: u16 = 3;
 const FOLLOWERS: f64 = REPLICATION_FACTOR as f64 - 1.0;
@@ -103,7 +104,7 @@ impl<'a> ReplicationRuns<'a> {
                 ("followed", cost.follow_cpu_s_per_gb),
             ]
             .map(|(what, cpu_s)| Part {
-                what,
+                what: what.to_owned(),
                 cores: copied_gb_per_s * cpu_s,
             }),
         );
@@ -111,7 +112,7 @@ impl<'a> ReplicationRuns<'a> {
             brokers: self.brokers.len(),
             costs,
             check: Check::of_parts(parts, measurement.broker_cores),
-            byte_checks: [
+            byte_checks: vec![
                 ByteCheck::of(
                     "written",
                     f64::from(REPLICATION_FACTOR) * cost.written_per_byte,

@@ -1,11 +1,11 @@
 //! Measures the CPU cost of TLS per GB: the same load through a plaintext and a TLS listener, in alternating runs.
 
 use corelog_client::security::SecurityArguments;
-use serde::Serialize;
+use corelog_report::model::unit_costs::{Measurement, TlsCost};
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::measurement::{self, Measurement, Shape};
+use super::measurement::{self, Shape};
 use super::quiet::Quiet;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
@@ -13,14 +13,6 @@ use crate::kafka::client::connection::SecurityScope;
 
 /// The number of runs on each listener.
 const RUN_COUNT: usize = 2;
-
-#[derive(Clone, Debug, Serialize)]
-pub struct TlsCost {
-    /// The CPU time that TLS adds: the mean of decrypting a produced GB and encrypting a fetched GB.
-    pub cpu_s_per_gb: f64,
-    pub plaintext_cores: f64,
-    pub tls_cores: f64,
-}
 
 /// Splits `flags` into those for the plaintext `--bootstrap` and those for `--tls-bootstrap`. Checks that the TLS listener accepts connections.
 pub fn split(
@@ -59,21 +51,19 @@ pub fn measure(
             runs.push(measurement::run(flags, &shape, interrupt)?.0);
         }
     }
-    Ok((TlsCost::of(&runs[0], &runs[1]), runs.concat()))
+    Ok((cost_of(&runs[0], &runs[1]), runs.concat()))
 }
 
-impl TlsCost {
-    fn of(plaintext: &[Measurement], tls: &[Measurement]) -> Self {
-        let mean = |runs: &[Measurement], of: fn(&Measurement) -> f64| {
-            runs.iter().map(of).sum::<f64>() / runs.len() as f64
-        };
-        let plaintext_cores = mean(plaintext, |run| run.broker_cores);
-        let tls_cores = mean(tls, |run| run.broker_cores);
-        let gb_per_s = mean(tls, |run| run.produced_mb_per_s + run.consumed_mb_per_s) / 1e3;
-        Self {
-            cpu_s_per_gb: (tls_cores - plaintext_cores) / gb_per_s,
-            plaintext_cores,
-            tls_cores,
-        }
+fn cost_of(plaintext: &[Measurement], tls: &[Measurement]) -> TlsCost {
+    let mean = |runs: &[Measurement], of: fn(&Measurement) -> f64| {
+        runs.iter().map(of).sum::<f64>() / runs.len() as f64
+    };
+    let plaintext_cores = mean(plaintext, |run| run.broker_cores);
+    let tls_cores = mean(tls, |run| run.broker_cores);
+    let gb_per_s = mean(tls, |run| run.produced_mb_per_s + run.consumed_mb_per_s) / 1e3;
+    TlsCost {
+        cpu_s_per_gb: (tls_cores - plaintext_cores) / gb_per_s,
+        plaintext_cores,
+        tls_cores,
     }
 }

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use corelog_report::model::run::Machine;
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
@@ -12,7 +13,7 @@ use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
 use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult};
 use crate::probe::cpu::{CpuUse, MachineShare};
-use crate::results::report::provenance::{Machine, Tool};
+use crate::results::provenance::this_tool;
 
 pub const PROTOCOL_VERSION: u32 = 10;
 
@@ -26,7 +27,7 @@ pub struct ToolVersion {
 
 impl ToolVersion {
     pub fn this() -> Self {
-        let tool = Tool::this();
+        let tool = this_tool();
         Self {
             version: tool.version.to_owned(),
             commit: tool.commit.to_owned(),

@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 
 use super::message::{
@@ -23,7 +24,7 @@ use crate::load::thread_group::{LoadEvent, LoadOrder, ThreadGroup, ThreadGroupCo
 use crate::output::escape::printable;
 use crate::output::plural::counted;
 use crate::probe::clock::Clock;
-use crate::results::report::provenance::Machine;
+use crate::results::provenance::this_machine;
 
 /// Why a session is over.
 #[derive(Debug, thiserror::Error)]
@@ -92,7 +93,7 @@ impl Session {
                 .nodename()
                 .to_string_lossy()
                 .into_owned(),
-            machine: Machine::this(),
+            machine: this_machine(),
             origin_unix_ns: clock.origin_unix_ns(),
         })?;
         let _heartbeat = Heartbeat::start(&writer, FromWorker::Alive)?;

@@ -12,6 +12,7 @@ use super::message::{
 use super::wire::{FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, split};
 use super::{Ended, Link, Worker, WorkerError};
 use crate::kafka::client::batches::whole_batches;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::fake_broker::{Appended, FakeBroker, Reaction};
 use crate::kafka::compression::Compression;
@@ -73,6 +74,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
             in_flight_max: 1,
             message_bytes: 100,
             size_mix: None,
+            client_id: ClientId::OWN,
             batch_bytes_max: 100_000,
             request_bytes_max: 1_000_000,
             keys: KeyPlan {
@@ -325,7 +327,7 @@ fn scripted_worker(
         writer.write(&answer).expect("it is written");
         let host = WorkerHost {
             hostname: "scripted".to_owned(),
-            machine: crate::results::report::provenance::Machine::this(),
+            machine: crate::results::provenance::this_machine(),
             origin_unix_ns: 0,
         };
         writer.write(&host).expect("it is written");

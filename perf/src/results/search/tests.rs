@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use corelog_report::model::run::{LatencyBound, Quantile};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::setup::offer::{LatencyBound, Quantile};
 
 /// More steps than this mean that the search does not terminate.
 const STEPS_MAX: u32 = 2 + TRIES_MAX + CONFIRMATIONS_MAX * (1 + REPEATS_MAX);

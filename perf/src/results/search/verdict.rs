@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::results::report::{StepReport, number};
-use crate::setup::offer::{Hold, LatencyBound};
+use corelog_report::model::run::{Hold, LatencyBound, StepReport};
+use corelog_report::notation::number;
 
 /// Why a load step failed the `--hold` condition.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +16,8 @@ pub enum Miss {
         reason: String,
     },
     NoLatency,
+    /// The end-to-end latency leaves out records that did not reach a consumer in time.
+    NotReceived,
     Latency {
         bound: LatencyBound,
         got_ms: f64,
@@ -27,7 +29,8 @@ impl fmt::Display for Miss {
         match self {
             Self::Unsustainable { why } => f.write_str(why),
             Self::GeneratorNotValid { reason } => f.write_str(reason),
-            Self::NoLatency => f.write_str("no record was acknowledged"),
+            Self::NoLatency => f.write_str("no latency was measured"),
+            Self::NotReceived => f.write_str("some records never reached a consumer"),
             Self::Latency { bound, got_ms } => write!(
                 f,
                 "{} was {} ms, above the limit of {} ms",
@@ -46,10 +49,15 @@ impl Miss {
             let why = step.sustainability.why();
             return Some(Self::Unsustainable { why });
         }
-        let Hold::Latency(bound) = hold else {
-            return None;
+        let (bound, latency) = match hold {
+            Hold::KeepUp => return None,
+            Hold::Latency(bound) => (bound, step.publish_latency),
+            Hold::EndToEndLatency(_) if step.lacks_received_records() => {
+                return Some(Self::NotReceived);
+            }
+            Hold::EndToEndLatency(bound) => (bound, step.end_to_end_latency),
         };
-        let Some(latency) = &step.publish_latency else {
+        let Some(latency) = &latency else {
             return Some(Self::NoLatency);
         };
         let got_ms = bound.quantile.of_ms(latency);
@@ -69,8 +77,10 @@ impl Miss {
 
 #[cfg(test)]
 mod tests {
+
+    use corelog_report::sample;
+
     use super::*;
-    use crate::results::report::sample;
 
     /// The miss of a step with 10 MB/s offered and acknowledged, and a p99 of 9.9 ms.
     fn miss(hold: &str, change: fn(&mut StepReport)) -> Option<Miss> {
@@ -87,6 +97,20 @@ mod tests {
         assert!(missed.to_string().starts_with("p99 was 9.9"), "{missed}");
         let silent = miss("p99:10ms", |step| step.publish_latency = None);
         assert_eq!(silent, Some(Miss::NoLatency));
+    }
+
+    #[test]
+    fn an_end_to_end_bound_judges_the_consumers_latency_of_all_records() {
+        assert_eq!(miss("e2e-p99:1s", |_| ()), Some(Miss::NoLatency));
+        let consumed: fn(&mut StepReport) =
+            |step| step.end_to_end_latency = step.publish_latency.take();
+        assert_eq!(miss("e2e-p99:10ms", consumed), None);
+        assert!(matches!(
+            miss("e2e-p99:9ms", consumed),
+            Some(Miss::Latency { .. })
+        ));
+        let in_part = miss("e2e-p99:1s", |step| step.end_to_end_share = Some(0.5));
+        assert_eq!(in_part, Some(Miss::NotReceived));
     }
 
     #[test]

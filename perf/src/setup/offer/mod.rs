@@ -2,16 +2,14 @@
 //!
 //! This module defines the syntax and its valid combinations, and does not know how the load is generated.
 
-mod hold;
 mod ramp;
 
-#[cfg(test)]
-pub use hold::Quantile;
-pub use hold::{Hold, LatencyBound};
 pub use ramp::{Ramp, RampError};
 
 use std::str::FromStr;
 use std::time::Duration;
+
+use corelog_report::model::run::Hold;
 
 use crate::input::quantity::{QuantityError, Rate};
 
@@ -32,7 +30,7 @@ pub enum RateTermError {
     #[error("'{0}' is not a rate; use a value such as {TERM_EXAMPLES}")]
     Unknown(String),
     #[error(
-        "'search:{0}': the starting rate must be in bytes or messages per second, such as search:50MB/s"
+        "'search:{0}': the starting rate must be at least one byte or message per second, such as search:50MB/s"
     )]
     SearchStart(String),
     #[error(transparent)]
@@ -77,7 +75,7 @@ impl RateUnit {
     pub fn rate(self, per_s: u64) -> Rate {
         match self {
             Self::BytesPerS => Rate::Bytes(per_s),
-            Self::RecordsPerS => Rate::Records(per_s),
+            Self::RecordsPerS => Rate::Records(per_s as f64),
         }
     }
 }
@@ -95,9 +93,9 @@ impl SearchStart {
                 unit: RateUnit::BytesPerS,
                 per_s,
             }),
-            Rate::Records(per_s) => Some(Self {
+            Rate::Records(per_s) => (per_s >= 1.0).then(|| Self {
                 unit: RateUnit::RecordsPerS,
-                per_s,
+                per_s: per_s.round() as u64,
             }),
             Rate::Max | Rate::PercentOfMax(_) => None,
         }

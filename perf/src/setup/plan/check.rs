@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use corelog_report::model::run::Hold;
+
 use super::{LoadPlan, PlanError};
 use crate::input::quantity::Rate;
 use crate::load::producer::frame::Acks;
@@ -21,6 +23,10 @@ const LINGER_MAX: Duration = Duration::from_secs(3600);
 impl LoadPlan {
     pub(super) fn check(&self) -> Result<(), PlanError> {
         self.check_settings()?;
+        let hold = self.offer.search().map(|search| search.hold);
+        if matches!(hold, Some(Hold::EndToEndLatency(_))) && self.total(Self::readings) == 0 {
+            return Err(PlanError::HoldWithoutConsumers);
+        }
         self.check_workers()
     }
 

@@ -67,6 +67,8 @@ pub enum PlanError {
     },
     #[error("a backlog needs consumers to drain it; set --consumers")]
     BacklogWithoutConsumers,
+    #[error("an end-to-end limit in --hold needs consumers; set --consumers")]
+    HoldWithoutConsumers,
     #[error("a backlog needs a fixed rate, not a search; set --rate")]
     BacklogWithSearch,
     #[error("--producers 0 reads an existing topic; set --topic")]
@@ -88,12 +90,12 @@ pub enum PlanError {
     MoreWorkersThanProducers { workers: usize, producers: u64 },
     #[error("--random-bytes-ratio must be from 0 to 1, not {0}")]
     RandomBytesRatio(f64),
-    #[error("--{flag} cannot be used with a workload that has classes")]
+    #[error("--{flag} cannot be used with a load file, or a workload that has classes")]
     NotWithClasses { flag: &'static str },
-    #[error("the producerConfig of class '{class}' has {name}, which the load does not apply")]
+    #[error("the producerConfig of '{class}' has {name}, which the load does not apply")]
     ClassProperty { class: String, name: String },
     #[error(
-        "a workload with classes needs --bootstrap, so that a replay cannot reach the captured cluster by default"
+        "a load file or a workload with classes needs --bootstrap, so that it cannot reach a production cluster by default"
     )]
     ClassesNeedBootstrap,
     #[error(

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use corelog_report::model::run::Hold;
+
 use super::PlanError;
 use crate::input::quantity::Rate;
-use crate::setup::offer::{Hold, Offer, RateTerm, RateUnit, SearchPlan, SearchStart};
+use crate::setup::offer::{Offer, RateTerm, RateUnit, SearchPlan, SearchStart};
 use crate::setup::run_flags::RunArgs;
 
 /// The default length of a rate search's trial. Trials are short because there are many. The final rate is verified at full length.
@@ -24,9 +26,7 @@ impl RunArgs {
         let of_workload = match (of_workload, self.scale) {
             (rate, None) => rate,
             (Some(Rate::Bytes(per_s)), Some(factor)) => Some(Rate::Bytes(scaled(per_s, factor))),
-            (Some(Rate::Records(per_s)), Some(factor)) => {
-                Some(Rate::Records(scaled(per_s, factor)))
-            }
+            (Some(Rate::Records(per_s)), Some(factor)) => Some(Rate::records(per_s * factor)),
             (_, Some(_)) => {
                 return Err(PlanError::WithoutEffect {
                     flag: "scale",

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use clap::Parser;
+use corelog_report::model::run::Hold;
 
 use super::*;
 use crate::cli::{Cli, Command};
 use crate::input::quantity::Rate;
 use crate::load::consumer::group::Assignor;
-use crate::setup::offer::{Hold, RateUnit};
+use crate::setup::offer::RateUnit;
 
 pub(super) fn plan(arguments: &[&str]) -> Result<LoadPlan, PlanError> {
     let cli = Cli::try_parse_from(["corelog-perf", "run"].iter().chain(arguments))

@@ -78,7 +78,8 @@ impl Anomalies {
 }
 
 /// The audit's results for one partition or for all.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct AuditFindings {
     pub records_sent: u64,
     pub records_acked: u64,
@@ -98,7 +99,10 @@ pub struct AuditFindings {
     /// Records that cannot be verified, because the worker (remote load generator) that produced them failed before it reported its acks.
     #[serde(skip_serializing_if = "is_zero")]
     pub records_of_lost_producers: u64,
-    #[serde(skip_serializing_if = "TransactionsInDoubt::is_empty")]
+    #[serde(
+        skip_deserializing,
+        skip_serializing_if = "TransactionsInDoubt::is_empty"
+    )]
     pub(super) transactions_in_doubt: TransactionsInDoubt,
     /// Details of the first anomalies.
     pub first_findings: Vec<Finding>,

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::kafka::client::cluster::Settings;
 
@@ -11,7 +11,8 @@ use crate::kafka::client::cluster::Settings;
 const CLOCK_SKEW_MAX_MS: i64 = 30_000;
 
 /// A topic's retention and compaction configs. The `Default` value allows no deletion.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Retention {
     /// `retention.bytes`. None: no limit.
     pub bytes: Option<u64>,

@@ -3,10 +3,11 @@
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ValueEnum, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum KeyDistributor {
     /// No keys; full batches go to the partitions round-robin
+    #[default]
     #[value(name = "none")]
     NoKey,
     /// Cycle through the keys in order

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::exposition::samples;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct BrokerMachine {
     pub node_id: i32,
     pub rack: Option<String>,

@@ -3,6 +3,7 @@
 //! This module sends the request and maps metric names to values. It knows nothing about the load or where the broker runs. A scrape blocks
 //! the calling thread.
 
+mod exporters;
 mod exposition;
 mod machine;
 
@@ -95,6 +96,8 @@ impl fmt::Display for MetricsUrl {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MetricsSnapshot {
     pub cpu_s: f64,
+    /// Whether the values are those of a whole machine, from a node exporter.
+    pub is_of_machine: bool,
     /// The start time of the process. A change means that the counters were reset.
     pub start_s: Option<f64>,
     pub rss_bytes: Option<u64>,
@@ -131,6 +134,13 @@ impl MetricsUrl {
     /// Scrapes the metrics page for the broker's hardware. None if the page does not describe it.
     pub fn machine(&self, security: &Security) -> Result<Option<BrokerMachine>, MetricsError> {
         Ok(BrokerMachine::read(&self.page(security)?))
+    }
+
+    /// Like `machine`, but also takes what a node exporter or a JMX exporter knows.
+    pub fn hardware(&self, security: &Security) -> Result<Option<BrokerMachine>, MetricsError> {
+        let page = self.page(security)?;
+        Ok(BrokerMachine::read(&page)
+            .or_else(|| exporters::machine(&Vec::from_iter(samples(&page)))))
     }
 
     fn page(&self, security: &Security) -> Result<String, MetricsError> {
@@ -204,6 +214,9 @@ impl Name {
 /// Extracts the values from a metrics page. Returns None if the page has no CPU time.
 fn read(page: &str) -> Option<MetricsSnapshot> {
     let samples: Vec<_> = samples(page).filter(|it| it.value.is_finite()).collect();
+    if let Some(of_machine) = exporters::node_use(&samples) {
+        return Some(of_machine);
+    }
     // Of a metric's alternative names, use the first that the page has. Sum its samples over all shards and APIs.
     let value = |names: &[Name]| {
         names.iter().find_map(|name| {
@@ -217,7 +230,8 @@ fn read(page: &str) -> Option<MetricsSnapshot> {
     };
     let bytes = |names: &[Name]| value(names).map(|value| value as u64);
     Some(MetricsSnapshot {
-        cpu_s: value(&CPU_SECONDS)?,
+        cpu_s: exporters::jvm_cpu_s(&samples).or_else(|| value(&CPU_SECONDS))?,
+        is_of_machine: false,
         start_s: value(&START_SECONDS),
         rss_bytes: bytes(&RSS_BYTES),
         disk_written_bytes: bytes(&DISK_WRITTEN),

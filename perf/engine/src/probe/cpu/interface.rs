@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 
 use procfs::net::{self, RouteEntry};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// All packets between addresses of the same machine use this interface.
 const LOOPBACK: &str = "lo";
@@ -14,7 +14,8 @@ pub struct Interface(String);
 
 /// A network interface's byte counters. They include headers, retransmissions and other programs' traffic. On loopback, every byte counts
 /// as both sent and received.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct InterfaceBytes {
     pub name: String,
     pub received_bytes: u64,

@@ -13,6 +13,7 @@ pub struct MachineCpu {
 
 /// Fractions of the time of all cores during an interval.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MachineShare {
     pub busy: f64,
     /// Used by programs other than the broker and this tool.

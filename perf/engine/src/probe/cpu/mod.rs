@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use self::control_group::ControlGroups;
 
 /// A process of this machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Pid(pub u32);
 
@@ -254,6 +254,7 @@ pub struct CpuUse {
     pub voluntary_switches: Option<u64>,
     pub involuntary_switches: Option<u64>,
     /// The threads that used CPU time, the busiest first.
+    #[serde(default)]
     pub threads: Vec<ThreadUse>,
 }
 
@@ -296,7 +297,8 @@ impl CpuUse {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ThreadUse {
     pub tid: u32,
     pub name: String,

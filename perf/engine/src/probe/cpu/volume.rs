@@ -23,6 +23,7 @@ const SECTOR_BYTES: u64 = 512;
 
 /// The write counters of a whole block device. They include the I/O of processes other than the broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct VolumeUse {
     pub device: String,
     pub written_bytes: u64,

@@ -2,23 +2,18 @@
 
 use std::path::Path;
 
-use serde::Deserialize;
+use corelog_report::model::AnyReport;
+use corelog_report::model::reproduce::FullLoad;
+use corelog_report::store::stored::StoredReport;
+use corelog_report::write::{WriteError, write_text};
 
 use super::super::error::ReproduceError;
-use super::report::FullLoad;
 use crate::input::text_file;
-use crate::results::report::{WriteError, write_text};
 
 pub struct Earlier {
     full_load: FullLoad,
     /// The file name and the text of each run's report.
     run_reports: Vec<(String, String)>,
-}
-
-#[derive(Deserialize)]
-struct StoredReport {
-    partial: Option<String>,
-    full_load: Option<FullLoad>,
 }
 
 impl Earlier {
@@ -31,14 +26,11 @@ impl Earlier {
     }
 
     fn load(path: &Path) -> Result<Self, String> {
-        let file = if path.is_dir() {
-            path.join("report.json")
-        } else {
-            path.to_owned()
+        let StoredReport { path: file, report } =
+            StoredReport::read(path).map_err(|error| error.to_string())?;
+        let AnyReport::Reproduce(stored) = report else {
+            return Err("not a JSON report of reproduce".to_owned());
         };
-        let text = text_file::read(&file).map_err(|error| error.to_string())?;
-        let stored: StoredReport = serde_json::from_str(&text)
-            .map_err(|error| format!("not a JSON report of reproduce: {error}"))?;
         if let Some(reason) = stored.partial {
             return Err(format!("that run stopped early: {reason}"));
         }

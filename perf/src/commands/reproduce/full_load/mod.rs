@@ -2,6 +2,4 @@
 
 pub mod earlier;
 pub mod plan;
-pub mod report;
 pub mod runs;
-pub mod sections;

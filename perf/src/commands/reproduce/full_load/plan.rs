@@ -2,20 +2,15 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use corelog_report::model::reproduce::{
+    Batches, DISK_BYTES_PER_BYTE, LEADERS_PER_BROKER, MESSAGE_BYTES, PRODUCER_BYTES_PER_S_MAX,
+    REPLICATION_FACTOR, RETENTION_BYTES, SEGMENT_BYTES, full_bytes_per_s,
+};
 
 use super::super::flags::ReproduceArgs;
-use super::super::plan::{
-    DISK_BYTES_PER_BYTE, LEADERS_PER_BROKER, MESSAGE_BYTES, PRODUCER_BYTES_PER_S_MAX,
-    REPLICATION_FACTOR, full_bytes_per_s,
-};
 use crate::kafka::client::cluster::Cluster;
 use crate::probe::broker_metrics::MetricsUrl;
 use crate::setup::run_flags::RunArgs;
-
-/// The topic's `retention.bytes`. At the full rate, a partition retains 3 s of data, which is how far the consumer may lag.
-pub const RETENTION_BYTES: u64 = 128 << 20;
-pub const SEGMENT_BYTES: u64 = 32 << 20;
 
 /// The warm-up time. It is long enough for retention to begin deleting segments at the full rate.
 const WARMUP_S: f64 = 5.0;
@@ -54,40 +49,6 @@ impl TimeConfig {
         let times =
             brokers.map(|(node, address)| of_broker(node, &address.0).unwrap_or(self.default));
         times.max().unwrap_or(self.default)
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Batches {
-    Large,
-    Java,
-}
-
-impl Batches {
-    pub const ALL: [Self; 2] = [Self::Large, Self::Java];
-
-    /// The name of this batch size's topic (without `--topic-prefix`) and of its run's report.
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Large => "full-load-large",
-            Self::Java => "full-load-java",
-        }
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Large => "large batches",
-            Self::Java => "default Java batches",
-        }
-    }
-
-    /// `batch.size`, `linger.ms` and `max.request.size`.
-    pub fn producer_config(self) -> (u64, u64, u64) {
-        match self {
-            Self::Large => (1_000_000, 20, 1 << 20),
-            Self::Java => (16 << 10, 5, 1 << 20),
-        }
     }
 }
 

@@ -4,19 +4,21 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use corelog_report::analysis::reproduce::units::{percent, rate};
+use corelog_report::model::reproduce::{
+    Batches, FullLoad, FullLoadRun, REPLICATION_FACTOR, ReproduceReport, full_bytes_per_s,
+};
+use corelog_report::model::run::Report;
+use corelog_report::write::write_json;
+
 use super::super::error::StepError;
 use super::super::flags::ReproduceArgs;
-use super::super::plan::{REPLICATION_FACTOR, full_bytes_per_s};
-use super::super::report::ReproduceReport;
 use super::super::sizings;
 use super::super::survey::Survey;
-use super::super::units::{percent, rate};
-use super::plan::{Batches, DELETE_DELAY, FullLoadPlan};
-use super::report::{FullLoad, FullLoadRun};
+use super::plan::{DELETE_DELAY, FullLoadPlan};
 use crate::commands::run::run_unwritten;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::security;
-use crate::results::report::{Report, write_json};
 
 /// A deleted topic's space counts as freed once the available disk space has grown by less than `FREED_BYTES_MIN` within `FREEING_PAUSE`.
 const FREED_BYTES_MIN: u64 = 50_000_000;
@@ -68,7 +70,7 @@ impl Runs<'_> {
                 full_load.runs.push(result);
             }
             if let Some(reason) = run.failure {
-                let topic = label;
+                let topic = label.to_owned();
                 return Err(StepError::Load { topic, reason });
             }
         }
@@ -81,7 +83,7 @@ impl Runs<'_> {
         failures: &mut Vec<String>,
     ) -> Result<Report, StepError> {
         let failed = |reason| StepError::Load {
-            topic: batches.label(),
+            topic: batches.label().to_owned(),
             reason,
         };
         let (cluster, topic) = (&self.survey.cluster, self.plan.topic(batches));

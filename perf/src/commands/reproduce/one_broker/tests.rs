@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Rendering, page, render};
-use crate::output::page::assert_layout;
+use corelog_report::document::columns::Columns;
+use corelog_report::document::{View, assert_layout};
+
+use super::{render, view};
 
 fn stored() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/releases/reports/2027-01-02-one-broker")
@@ -12,11 +14,11 @@ fn stored() -> PathBuf {
 
 #[test]
 fn the_text_and_the_page_have_the_answer_the_two_counts_and_the_hardware() {
-    let rendering = Rendering::of(&stored()).unwrap();
-    let page = page::of(&rendering);
+    let rendering = view(&stored()).unwrap();
+    let page = rendering.html("");
     assert_layout(&page, "What the broker stored");
     assert!(page.contains("Topic led: throughput") && page.contains("--one-broker"));
-    let text = Vec::from_iter(rendering.text().split_whitespace()).join(" ");
+    let text = Vec::from_iter(rendering.text(Columns::WIDE).split_whitespace()).join(" ");
     for part in [
         "383 MB/s for 60 s",
         "at least 9 brokers",
@@ -49,6 +51,6 @@ fn a_report_with_a_failed_audit_is_rendered_without_a_count() {
 
 #[test]
 fn another_report_is_refused() {
-    let error = Rendering::of(&stored().with_file_name("2026-12-29-reproduce")).err();
+    let error = view(&stored().with_file_name("2026-12-29-reproduce")).err();
     assert!(error.unwrap().to_string().contains("not a report of"));
 }

@@ -3,19 +3,22 @@
 mod verdicts;
 
 use clap::Parser;
+use corelog_report::analysis::reproduce::checks;
+use corelog_report::document::View;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::reproduce::{
+    BATCH_BYTES, Phase, Plan, REFERENCE_DISK, ReproduceReport, TopicLoad, UnitCosts, Window,
+};
+use corelog_report::model::run::{AuditOutcome, Sustainability};
+use corelog_report::model::unit_costs::ReplicaCost;
+use corelog_report::sample;
 
-use super::costs::UnitCosts;
 use super::faults::Faults;
 use super::flags::ReproduceArgs;
-use super::plan::{BATCH_BYTES, Plan};
 use super::prediction::Prediction;
-use super::report::{Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window};
 use super::survey::{choose_victims, space_problems};
-use super::{checks, loads, render, sizings};
-use crate::commands::unit_costs::ReplicaCost;
-use crate::output::columns::Columns;
+use super::{loads, sizings};
 use crate::probe::broker_metrics::BrokerMachine;
-use crate::results::report::{AuditOutcome, Sustainability, sample};
 
 #[derive(Parser)]
 struct CommandLine {
@@ -78,7 +81,7 @@ fn prediction(plan: &Plan) -> Prediction<'_> {
 fn perfect_report() -> ReproduceReport {
     let plan = full_plan();
     let prediction = prediction(&plan);
-    let mut report = ReproduceReport::new(Vec::new(), plan.clone());
+    let mut report = ReproduceReport::new(Default::default(), plan.clone());
     for (phase, down) in [
         (Phase::AllRunning, vec![]),
         (Phase::BrokerKilled, vec![2]),
@@ -99,7 +102,7 @@ fn perfect_report() -> ReproduceReport {
     run.steps.remove(0);
     let mut load = TopicLoad::of(&run).unwrap();
     (load.acked_mb_per_s, load.consumed_mb_per_s) = (load.offered_mb_per_s, load.offered_mb_per_s);
-    report.loads.insert("logs", load);
+    report.loads.insert("logs".to_owned(), load);
     report.costs = Some(UnitCosts {
         doubt: None,
         ..costs()
@@ -191,7 +194,7 @@ fn a_loss_a_backlog_a_stall_and_wrong_bytes_fail_but_cpu_only_warns() {
     fn logs(report: &mut ReproduceReport) -> &mut TopicLoad {
         report.loads.get_mut("logs").unwrap()
     }
-    fn broker(report: &mut ReproduceReport) -> &mut super::report::BrokerLoad {
+    fn broker(report: &mut ReproduceReport) -> &mut corelog_report::model::reproduce::BrokerLoad {
         let window = report.windows.get_mut(&Phase::RackKilled).unwrap();
         window.measured.get_mut(&1).unwrap()
     }
@@ -226,8 +229,10 @@ fn the_report_has_every_line_of_the_estimate_the_sizing_and_the_clocks() {
     let mut report = perfect_report();
     report.text = sizings::reference_lines().unwrap();
     report.sizings.insert(
-        REFERENCE_DISK,
-        sizings::at_full_scale(&costs(), 500e6).unwrap(),
+        REFERENCE_DISK.to_owned(),
+        corelog_report::model::reproduce::StoredSizing::of(
+            &sizings::at_full_scale(&costs(), 500e6).unwrap(),
+        ),
     );
     report.workers = ["a:1", "b:2"].map(sample::worker).into();
     report
@@ -235,7 +240,7 @@ fn the_report_has_every_line_of_the_estimate_the_sizing_and_the_clocks() {
         .get_mut("logs")
         .unwrap()
         .end_to_end_uncertainty_ms = Some(0.25);
-    let text = render::text(&report, Columns::WIDE);
+    let text = report.text(Columns::WIDE);
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for expected in [
         "ingest 1 GB/s 1 GB/s 1 GB/s",
@@ -252,7 +257,7 @@ fn the_report_has_every_line_of_the_estimate_the_sizing_and_the_clocks() {
         );
     }
     assert!(!text.contains("Extrapolation"));
-    assert_eq!(render::page(&report).matches("<svg").count(), 10);
+    assert_eq!(report.html("").matches("<svg").count(), 10);
     let json = serde_json::to_value(&report).unwrap();
     assert!(json["stretches"]["rack lost"]["measured"]["1"]["disk_writes"].is_f64());
     assert_eq!(json["costs"]["written_per_byte"], 1.04);

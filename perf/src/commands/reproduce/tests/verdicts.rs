@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
+use corelog_report::analysis::reproduce::{checks, verdict};
+use corelog_report::document::View;
+use corelog_report::document::columns::Columns;
+use corelog_report::model::reproduce::{
+    Answer, Audit, Batches, BrokerUse, FullLoad, FullLoadRun, Plan, ReproduceReport,
+};
+use corelog_report::model::run::AuditOutcome;
+use corelog_report::sample;
+use corelog_report::write::write_json;
+
 use super::super::full_load::earlier::Earlier;
-use super::super::full_load::plan::{Batches, FullLoadPlan};
-use super::super::full_load::report::{Audit, BrokerUse, FullLoad, FullLoadRun};
-use super::super::plan::Plan;
-use super::super::report::{Answer, ReproduceReport};
-use super::super::{checks, render, sizings, verdict};
+use super::super::full_load::plan::FullLoadPlan;
+use super::super::sizings;
 use super::{parse, perfect_report, unsustainable};
-use crate::output::columns::Columns;
-use crate::results::report::{AuditOutcome, sample, write_json};
 
 /// A sample run that reached `share` of the full load. Each broker writes 4 % more than the payload, and needs one core at the full load.
 fn run(batches: Batches, brokers: usize, share: f64) -> FullLoadRun {
@@ -48,7 +53,8 @@ fn run(batches: Batches, brokers: usize, share: f64) -> FullLoadRun {
 
 /// A sample report of `--full-load only`. `large` and `java` are the fractions of the full load reached with each batch size.
 fn full_load(brokers: usize, [large, java]: [f64; 2]) -> ReproduceReport {
-    let mut report = ReproduceReport::new(Vec::new(), Plan::new(1e9, brokers, 180.0, "", 0));
+    let mut report =
+        ReproduceReport::new(Default::default(), Plan::new(1e9, brokers, 180.0, "", 0));
     report.checks_prediction = false;
     report.full_load = Some(FullLoad {
         brokers,
@@ -72,14 +78,14 @@ fn prediction_check(brokers: usize, bytes_per_s: f64) -> ReproduceReport {
         load.offered_mb_per_s = topic.bytes_per_s / 1e6;
         load.acked_mb_per_s = load.offered_mb_per_s;
         load.consumed_mb_per_s = load.offered_mb_per_s;
-        report.loads.insert(topic.label, load.clone());
+        report.loads.insert(topic.label.clone(), load.clone());
     }
     report
 }
 
 fn judged(mut report: ReproduceReport) -> ReproduceReport {
     checks::judge(&mut report);
-    report.verdict = verdict::of(&report);
+    report.verdict = verdict::of(&report, sizings::reference_advice());
     report
 }
 
@@ -131,7 +137,7 @@ fn the_answer_is_a_plain_yes_only_if_six_brokers_carried_the_rate() {
         (prediction_check(6, 50e6), Answer::NotTested),
         (prediction_check(12, 1e9), Answer::NotTested),
     ] {
-        let verdict = verdict::of(&report);
+        let verdict = verdict::of(&report, sizings::reference_advice());
         assert_eq!(verdict.answer, expected, "{}", verdict.summary);
     }
 }
@@ -163,10 +169,16 @@ fn a_run_that_lost_failed_or_left_out_records_is_no_yes() {
 
     let mut behind = prediction_check(6, 1e9);
     behind.loads.get_mut("logs").unwrap().sustainability = unsustainable("consumers_behind");
-    assert_eq!(verdict::of(&behind).answer, Answer::NotReached);
+    assert_eq!(
+        verdict::of(&behind, sizings::reference_advice()).answer,
+        Answer::NotReached
+    );
     let mut partial = full_load(3, [1.0, 1.0]);
     partial.partial = Some("interrupted".to_owned());
-    assert_eq!(verdict::of(&partial).answer, Answer::Incomplete);
+    assert_eq!(
+        verdict::of(&partial, sizings::reference_advice()).answer,
+        Answer::Incomplete
+    );
 }
 
 #[test]
@@ -174,12 +186,15 @@ fn a_full_load_is_carried_only_if_its_run_is_sustainable() {
     let mut report = full_load(3, [1.0, 0.985]);
     let runs = &mut report.full_load.as_mut().unwrap().runs;
     runs[0].sustainability = Some(unsustainable("rate_dropped"));
-    runs[1].sustainability = Some(crate::results::report::Sustainability::at(492.0));
+    runs[1].sustainability = Some(corelog_report::model::run::Sustainability::at(492.0));
     assert_eq!(
         Vec::from_iter(runs.iter().map(FullLoadRun::is_carried)),
         [false, true]
     );
-    assert!(verdict::of(&report).measured[1].contains("not sustainable: it fell behind"));
+    assert!(
+        verdict::of(&report, sizings::reference_advice()).measured[1]
+            .contains("not sustainable: it fell behind")
+    );
 }
 
 #[test]
@@ -217,7 +232,7 @@ fn requests_that_the_end_of_an_overloaded_run_cuts_off_have_not_failed() {
 
 #[test]
 fn the_report_of_a_real_cluster_says_what_was_not_measured() {
-    let gaps = verdict::of(&prediction_check(6, 1e9))
+    let gaps = verdict::of(&prediction_check(6, 1e9), sizings::reference_advice())
         .not_measured
         .join("; ");
     assert!(gaps.contains("Java") && gaps.contains("7 days"), "{gaps}");
@@ -225,7 +240,7 @@ fn the_report_of_a_real_cluster_says_what_was_not_measured() {
         !gaps.contains("separate") && !gaps.contains("loss"),
         "{gaps}"
     );
-    let gaps = verdict::of(&full_load(3, [1.0, 1.0]))
+    let gaps = verdict::of(&full_load(3, [1.0, 1.0]), sizings::reference_advice())
         .not_measured
         .join("; ");
     assert!(gaps.contains("separate") && gaps.contains("loss"), "{gaps}");
@@ -247,9 +262,9 @@ fn the_report_leads_with_the_lower_bound_and_the_count_to_buy() {
     runs[0].sized = sizings::broker_counts(1.04).ok();
     runs[1].sized = sizings::broker_counts(2.1).ok();
     let report = judged(report);
-    let text = render::text(&report, Columns::WIDE);
+    let text = report.text(Columns::WIDE);
     let opening = Vec::from_iter(text.split("\n\n").next().unwrap().split_whitespace()).join(" ");
-    for form in [opening, render::page(&report)] {
+    for form in [opening, report.html("")] {
         assert!(form.contains("at least 6 brokers. Buy 9,"), "{form}");
     }
     let measured = report.verdict.extrapolated.join(" ");
@@ -263,12 +278,12 @@ fn the_report_leads_with_the_lower_bound_and_the_count_to_buy() {
 fn every_form_of_the_report_opens_with_the_verdict_and_ends_with_the_command_lines() {
     let mut report = prediction_check(6, 50e6);
     report.full_load = full_load(3, [1.0, 1.0]).full_load;
-    report.verdict = verdict::of(&report);
+    report.verdict = verdict::of(&report, sizings::reference_advice());
     let is_in_order = |text: &str, parts: &[&str]| {
         let places: Vec<_> = parts.iter().map(|part| text.find(part).unwrap()).collect();
         assert!(places.is_sorted(), "{parts:?} in {text}");
     };
-    let text = render::text(&report, Columns::WIDE);
+    let text = report.text(Columns::WIDE);
     assert!(text.starts_with("Do six brokers carry 1 GB/s?\nYes, by extrapolation"));
     assert!(text.ends_with("corelog-perf run\n"));
     let parts = [
@@ -278,7 +293,7 @@ fn every_form_of_the_report_opens_with_the_verdict_and_ends_with_the_command_lin
         "<table",
         "Command lines",
     ];
-    is_in_order(&render::page(&report), &parts);
+    is_in_order(&report.html(""), &parts);
     let json = serde_json::to_string(&report).unwrap();
     is_in_order(&json, &["yes_extrapolated", "failures"]);
 }

@@ -1,9 +1,9 @@
 //! Tests that `size` prints its answer first, and that the answer is either a workable plan or says why none exists and what to change.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 
 use super::{constraint, parse, plain_of, sized, warns, words};
-use crate::output::columns::Columns;
 
 #[test]
 fn a_rack_with_one_broker_would_hold_a_replica_of_everything() {
@@ -162,4 +162,44 @@ fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_js
     }
     let json = serde_json::to_string(&plain_of("--brokers 3")).unwrap();
     assert!(json.find("\"answer\"").unwrap() < json.find("\"demand\"").unwrap());
+}
+
+#[test]
+fn the_answer_fits_one_screen_with_its_main_assumptions_and_counts_what_it_leaves_out() {
+    let machines = concat!(env!("CARGO_MANIFEST_DIR"), "/machines.example.csv");
+    let crowded = "--ingest 1GB/s --disk-space 4x9TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB \
+                   --local-retention 6h --rebuild-within 12h --lost-broker heal";
+    for (line, expected) in [
+        (
+            "--ingest 100MB/s --retention 3d --disk-space 28TB",
+            "brokers with --",
+        ),
+        (
+            "--ingest 1GB/s --disk-space 20TB --retention 7d",
+            "Change one of these",
+        ),
+        ("--brokers 6", "Highest ingest"),
+        (crowded, "Warning: --headroom"),
+        (
+            &format!("--ingest 100MB/s --retention 3d --machines {machines}"),
+            "Other machines: ",
+        ),
+    ] {
+        let sizing = sized(&words(line)).unwrap();
+        let answer = sizing.answer(Columns::OF_A_FILE);
+        assert!(answer.lines().count() <= 22, "{answer}");
+        assert!(
+            answer.lines().all(|line| line.chars().count() <= 80),
+            "{answer}"
+        );
+        for part in [expected, "Inputs assumed: ", "--details shows"] {
+            assert!(answer.contains(part), "{part}: {answer}");
+        }
+        let warning_count = super::super::Summary::of(&sizing).warnings.len();
+        let left_count = warning_count - answer.matches("Warning: ").count();
+        assert_eq!(
+            answer.contains(&format!(" {left_count} more warning")),
+            left_count > 0
+        );
+    }
 }

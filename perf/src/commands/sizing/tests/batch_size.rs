@@ -2,13 +2,13 @@
 
 use std::fs;
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::source::Source;
 use serde_json::{Value, json};
 
 use super::super::Sizing;
 use super::{estimate, parse};
-use crate::output::columns::Columns;
 
 const LOAD: [&str; 8] = [
     "--ingest",

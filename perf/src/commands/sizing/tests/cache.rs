@@ -1,8 +1,8 @@
 //! How far behind a consumer can fall and still be served from memory.
 
-use super::super::print;
+use corelog_report::document::columns::Columns;
+
 use super::{plain, sized};
-use crate::output::columns::Columns;
 
 /// With replication factor 3, each of the 6 brokers appends 100 MB/s.
 fn load<'a>(more: &[&'a str]) -> Vec<&'a str> {
@@ -58,7 +58,7 @@ fn a_cache_that_holds_less_than_was_asked_for_is_remarked() {
 fn text_json_and_html_show_the_lag_as_an_upper_bound() {
     let arguments = load(&["--memory", "16GB", "--framing-factor", "1"]);
     let estimate = super::estimate(&arguments);
-    let text = print::estimate(&estimate, Columns::WIDE);
+    let text = sized(&arguments).unwrap().text(Columns::WIDE);
     for output in [text, sized(&arguments).unwrap().html()] {
         for expected in ["consumer lag served from memory", "80 s", "an upper bound"] {
             assert!(output.contains(expected), "no '{expected}' in {output}");

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{constraint, estimate_of, sized, warns, words};
 use crate::commands::sizing::{SizeError, Sizing};
-use crate::output::page::assert_layout;
+use corelog_report::document::assert_layout;
 
 /// 10 MB/s in 12 partitions, for 1,000 s.
 fn topic(changes: Value) -> Value {
@@ -330,4 +330,27 @@ fn a_limit_that_no_partition_can_reach_is_unlimited() {
 fn a_plan_says_that_it_omits_remote_records() {
     let plan = plan(&[json!({"tiered": true, "retention_ms": -1})], "");
     assert!(warns(&plan, "can omit remote records"));
+}
+
+#[test]
+fn captured_consumers_count_as_the_flag_does() {
+    let flags = "--request-size 200KB --cores 2";
+    let cores =
+        |changes: &[Value], more| plan(changes, &format!("{flags} {more}")).cpu.cluster_cores;
+    let of = |count: Value| [json!({"partitions": 120, "consumers_per_group": count})];
+    assert_eq!(
+        cores(&of(json!(60)), ""),
+        cores(&of(json!(null)), "--consumers 60")
+    );
+    assert!(cores(&of(json!(60)), "") > cores(&of(json!(60)), "--consumers 1"));
+    let mixed = [
+        json!({"consumers_per_group": 60, "readers": 3}),
+        json!({"consumers_per_group": 20}),
+        json!({"consumers_per_group": 1, "readers": 0}),
+        json!({}),
+    ];
+    assert_eq!(
+        plan(&mixed, "").demand.consumers_per_group.unwrap().value,
+        50
+    );
 }

@@ -64,3 +64,23 @@ fn the_plan_for_a_compressed_and_replicated_run_has_its_cpu() {
         1.45
     );
 }
+
+#[test]
+fn a_measured_ratio_is_not_applied_to_much_smaller_batches() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut report = run("zstd", 8.0);
+    report["workload"]["producerConfig"]["batch.size"] = json!("16384");
+    let path = super::reports::write(directory.path(), "report.json", &report);
+    let sized = |flags: &str| {
+        super::sized(&super::words(&format!(
+            "{LEADER_ONLY} --from {} {flags}",
+            path.display()
+        )))
+    };
+    for flags in ["--keys uniform --partitions 600", "--batch-bytes 1KiB"] {
+        let error = sized(flags).expect_err(flags).to_string();
+        assert!(error.contains("run --batch-bytes"), "{error}");
+        assert!(sized(&format!("{flags} --compression-ratio 5")).is_ok());
+    }
+    assert!(sized("--batch-bytes 8KiB").is_ok());
+}

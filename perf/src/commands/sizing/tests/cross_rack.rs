@@ -1,7 +1,8 @@
 //! The traffic between racks, with and without reads from followers.
 
+use corelog_report::document::columns::Columns;
+
 use super::{plain, sized};
-use crate::output::columns::Columns;
 
 const LOAD: [&str; 8] = [
     "--ingest",

@@ -1,5 +1,6 @@
 //! A broker with several disks: the fullest disk limits it, and one disk limits a partition.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
 use serde_json::{Value, json};
@@ -7,7 +8,6 @@ use serde_json::{Value, json};
 use super::super::Sizing;
 use super::saturation::{from, saturated};
 use super::{constraint, estimate_of, parse, plain_of, sized, warns, words};
-use crate::output::columns::Columns;
 
 const ONE_BROKER: &str = "--brokers 1 --replication-factor 1 --racks 1";
 

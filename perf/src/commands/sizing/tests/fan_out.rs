@@ -1,13 +1,13 @@
 //! The CPU of a request depends on the partitions, shards and consumers that it reaches.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
 use serde_json::{Value, json};
 
 use super::saturation::{from, saturated};
 use super::{constraint, estimate_of, parse, words};
-use crate::commands::sizing::{Sizing, page};
-use crate::output::columns::Columns;
+use crate::commands::sizing::Sizing;
 
 const ONE_BROKER: &str = "--brokers 1 --replication-factor 1 --retention 1h --disk-space 100TB";
 const KEYED: &str = "--ingest 30MB/s --keys uniform --partitions 100 --request-size 150KB";
@@ -101,7 +101,7 @@ fn the_text_and_the_page_name_the_needed_cores() {
         plan.cpu.needed_per_broker
     );
     let sizing = Sizing::Estimate(Box::new(plan));
-    for output in [sizing.text(Columns::WIDE), page::of(&sizing)] {
+    for output in [sizing.text(Columns::WIDE), sizing.html()] {
         assert!(
             output.contains(&line) && output.contains("c_shard"),
             "{output}"

@@ -1,5 +1,6 @@
 //! Tests loads other than the reference estimate's.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::constraint::BrokerCounts;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
@@ -224,9 +225,7 @@ fn a_broker_whose_disk_is_saturated_by_new_writes_is_never_rebuilt() {
 
 #[test]
 fn the_text_prints_each_constraint_and_what_binds() {
-    let text = sized(&TEXT)
-        .unwrap()
-        .text(crate::output::columns::Columns::WIDE);
+    let text = sized(&TEXT).unwrap().text(Columns::WIDE);
     for part in [
         "disk bandwidth",
         "disk space",
@@ -245,9 +244,7 @@ fn the_text_prints_each_constraint_and_what_binds() {
 #[test]
 fn the_text_is_no_wider_than_the_terminal() {
     for flags in [&TEXT[..], &["--reference"]] {
-        let text = sized(flags)
-            .unwrap()
-            .text(crate::output::columns::Columns::OF_A_FILE);
+        let text = sized(flags).unwrap().text(Columns::OF_A_FILE);
         for line in text.lines() {
             assert!(line.chars().count() <= 80, "{line}");
         }

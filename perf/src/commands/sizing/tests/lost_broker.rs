@@ -1,9 +1,9 @@
 //! Tests `--lost-broker`: a plan either waits for a lost broker's replacement or moves its replicas to the others, and the output says which.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 
 use super::{constraint, estimate_of, sized, words};
-use crate::output::columns::Columns;
 
 const LOAD: &str = "--ingest 100MB/s --retention 3d --disk-space 28TB --partitions 60";
 

@@ -1,10 +1,10 @@
 //! The ranking of machine types by monthly cost.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::machines::Ranking;
 
 use super::super::Sizing;
 use super::{estimate, parse, sized};
-use crate::output::columns::Columns;
 
 const LOAD: [&str; 4] = ["--ingest", "100MB/s", "--retention", "3d"];
 

@@ -1,5 +1,6 @@
 //! Defaults describe ordinary clients, and the summary says where another client changes the count.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 use serde_json::json;
@@ -7,7 +8,6 @@ use serde_json::json;
 use super::saturation::{from, saturated};
 use super::{constraint, estimate_of, sized, walkthrough, warns, words};
 use crate::commands::sizing::{REFERENCE_FLAGS, Sizing};
-use crate::output::columns::Columns;
 
 const DISKS: &str = "--retention 6h --disk-space 16TB --disk-rate 250MB/s";
 

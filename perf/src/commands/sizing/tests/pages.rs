@@ -11,7 +11,7 @@ fn a_page_is_self_contained_and_supports_phones_and_dark_mode() {
         assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>"));
         assert!(page.contains("prefers-color-scheme: dark"));
         assert!(page.contains("width=device-width"));
-        crate::output::page::assert_layout(&page, "The fullest ");
+        corelog_report::document::assert_layout(&page, "The fullest ");
         for outside in ["http://", "https://", "<script", "<link", "src="] {
             let found = page.replace("http://www.w3.org/2000/svg", "");
             assert!(!found.contains(outside), "the page needs {outside}");

@@ -1,12 +1,12 @@
 //! Rules that hold for every load, tried on random ones.
 
+use corelog_report::analysis::sizing::reported::Reported;
 use corelog_sizing::estimate::Estimate;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::{parse, words};
-use crate::commands::sizing::reported::Reported;
 use crate::commands::sizing::{Known, estimate};
 
 const CASES: usize = 24;

@@ -1,9 +1,9 @@
 //! Most partitions of a real cluster are quiet, and a few carry the traffic.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 
 use super::{constraint, estimate_of, parse, sized, words};
-use crate::output::columns::Columns;
 
 const BROKER: &str = "--disk-space 100TB --disk-iops 3000 --retention 1d";
 

@@ -1,9 +1,9 @@
 //! `--rebuild-within`, and the warning about a long rebuild.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 
 use super::{estimate_of, plain_of, sized, warns, words};
-use crate::output::columns::Columns;
 
 const LOAD: &str = "--ingest 200MB/s --retention 7d --disk-space 350TB";
 

@@ -251,3 +251,30 @@ fn a_report_without_anything_for_sizing_is_refused() {
     let path = write(directory.path(), "report.json", &empty);
     assert!(refused(&path).contains("no data for sizing"));
 }
+
+#[test]
+fn a_run_that_measured_one_of_three_brokers_has_the_cost_of_all_or_none() {
+    let sized = |measured_count: usize, partitions: u32| {
+        let mut report = report();
+        report["provenance"]["broker"]["brokers"] = json!(["1@a", "2@b", "3@c"]);
+        report["workload"]["topics"] = json!(1);
+        report["workload"]["partitionsPerTopic"] = json!(partitions);
+        report["steps"][0]["consumed_mb_per_s"] = json!(0.0);
+        report["steps"][0]["cpu"] = json!({
+            "payload_gb": 3.0,
+            "broker_cpu_s_per_gb": measured_count as f64,
+            "brokers": vec![json!({"in_sum": true, "cpu_s": 3.0}); measured_count],
+        });
+        let directory = tempfile::tempdir().unwrap();
+        let path = write(directory.path(), "report.json", &report);
+        let estimate = estimate(&load(path.to_str().unwrap(), &[]));
+        let is_warned = super::warns(&estimate, "measured 1 of 3 brokers");
+        (estimate.broker.cost.lead_ns_per_gb, is_warned)
+    };
+    for (measured_count, is_partial) in [(3, false), (1, true)] {
+        let (cost, is_warned) = sized(measured_count, 6);
+        assert_eq!((cost.value, is_warned), (3_000_000_000, is_partial));
+    }
+    let (cost, is_warned) = sized(1, 4);
+    assert_eq!((cost.source, is_warned), (Source::Default, true));
+}

@@ -1,5 +1,6 @@
 //! Tests that a plan does not exceed the throughput that the measured broker reached, and uses that broker's hardware.
 
+use corelog_report::model::run::{Limit, LimitKind};
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
 use serde_json::{Value, json};
@@ -7,7 +8,6 @@ use serde_json::{Value, json};
 use super::super::{SizeError, Sizing};
 use super::reports::{report, write};
 use super::{constraint, sized, warns, words};
-use crate::results::report::{Limit, LimitKind};
 
 const LOAD: &str = "--ingest 1GB/s --retention 1h --disk-space 20TB";
 
@@ -22,7 +22,7 @@ pub fn saturated() -> Value {
         "generator": {"valid": true},
         "cpu": {"broker_cpu_s_per_gb": 2.0,
             "broker": {"cpu_s": 9.8, "threads": [{"name": "shard-0", "user_s": 5.0, "system_s": 4.8}]},
-            "client": {"threads": [{"user_s": 1.0, "system_s": 1.0}]}}
+            "client": {"cpu_s": 2.0, "threads": [{"user_s": 1.0, "system_s": 1.0}]}}
     }]);
     report
 }
@@ -97,7 +97,9 @@ fn a_missed_offer_and_a_search_count_only_with_a_saturated_broker() {
     assert_eq!(reached(&search), None);
     search["search"] = json!({"found_mb_per_s": 66.0});
     assert_eq!(reached(&search), None);
-    search["limit"] = json!(Limit::of_run(&saturated()));
+    search["limit"] = json!(Limit::of_run(&corelog_report::sample::from_json(
+        &saturated()
+    )));
     assert_eq!(reached(&search), Some(66_000_000));
 }
 
@@ -142,7 +144,7 @@ fn a_run_that_did_not_saturate_the_broker_sets_no_limit_and_the_plan_says_why() 
 fn the_reached_rate_is_per_broker_with_all_replicas_and_after_compression() {
     let mut cluster = saturated();
     cluster["workload"]["replicationFactor"] = json!(3);
-    cluster["provenance"]["broker"]["brokers"] = json!([1, 2, 3, 4, 5, 6]);
+    cluster["provenance"]["broker"]["brokers"] = json!(["1", "2", "3", "4", "5", "6"]);
     assert_eq!(reached(&cluster), Some(33_000_000));
     let mut compressed = saturated();
     compressed["workload"]["producerConfig"] = json!({"compression.type": "lz4"});

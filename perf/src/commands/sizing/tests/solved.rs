@@ -1,9 +1,9 @@
 //! `size` solves for the inputs that are missing, and its answers hold when they are typed back.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::resource::Resource;
 
 use super::{estimate_of, plain_of, properties, sized, words};
-use crate::output::columns::Columns;
 
 fn headline(line: &str) -> String {
     let text = sized(&words(line)).unwrap().short_text(Columns::WIDE);

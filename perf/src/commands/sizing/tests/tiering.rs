@@ -1,7 +1,9 @@
 //! Tiered storage moves the retained bytes from the brokers to a bucket.
 
-use super::{Resource, Sizing, constraint, parse, plain_of, sized, walkthrough, words};
-use crate::output::columns::Columns;
+use corelog_report::document::columns::Columns;
+use corelog_sizing::resource::Resource;
+
+use super::{Sizing, constraint, parse, plain_of, sized, walkthrough, words};
 
 const LOAD: &str = "--ingest 100MB/s --retention 90d --disk-space 4TB --partitions 60";
 

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use corelog_report::document::columns::Columns;
 use serde_json::{Value, json};
 
 use super::reports::write;
 use super::saturation::saturated;
 use super::{sized, words};
-use crate::output::columns::Columns;
 
 /// Writes a `versus` report with the cases `small` and `large`. In `large`, every cluster is ten times as fast.
 fn write_series(directory: &Path, sides: &[(&str, f64)]) {
@@ -112,5 +112,63 @@ fn a_stored_series_is_read_from_its_archive() {
     assert_eq!(
         json_from(directory.path(), "--brokers 3").unwrap(),
         unpacked
+    );
+}
+
+#[test]
+fn the_answer_opens_with_the_cheaper_side_or_with_the_limit_that_both_share() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("kafka", 30.0), ("corelog", 60.0)]);
+    let list = directory.path().join("machines.csv");
+    std::fs::write(&list, "name,cores,memory,disk_space,disk_rate,nic,price_per_month\nm1,64,256GB,100TB,2GB/s,100MB/s,$1000\n").unwrap();
+    let answer = |flags: &str| {
+        let from = directory.path().display();
+        let sizing = sized(&words(&format!(
+            "--from {from} --ingest 100MB/s --retention 1h {flags}"
+        )))
+        .unwrap();
+        assert!(sizing.html().contains("Side by side"));
+        sizing.answer(Columns::WIDE)
+    };
+    let machines = format!("--machines {}", list.display());
+    for (flags, parts) in [
+        ("", ["corelog needs ", " brokers, and kafka "]),
+        (&machines, ["corelog costs $", " per month, and kafka $"]),
+        (
+            &format!("{machines} --case large"),
+            ["Both cost the same, $", "because the network is the limit"],
+        ),
+    ] {
+        let answer = answer(flags);
+        assert!(
+            answer.starts_with(parts[0]) && answer.contains(parts[1]),
+            "{answer}"
+        );
+    }
+}
+
+#[test]
+fn a_plan_has_the_rate_at_which_the_latency_target_held() {
+    let directory = tempfile::tempdir().unwrap();
+    let rate = |hold: Value, found: Value| {
+        let mut run = super::reports::report();
+        if found.is_null() {
+            run["steps"] = json!([]);
+        }
+        run["search"] = json!({"hold": hold, "found": found, "reason": "even 1 MB/s failed"});
+        let path = write(directory.path(), "report.json", &run);
+        let sizing = json_from(&path, "--ingest 1GB/s --retention 1h")?;
+        Ok::<_, String>(sizing["broker"]["stored_bytes_per_s_max"]["value"].clone())
+    };
+    let target = json!({"end_to_end_latency": {"quantile": "p99", "max_ms": 20.0}});
+    assert_eq!(
+        rate(target.clone(), json!("300.0 MB/s")),
+        Ok(json!(300_000_000))
+    );
+    assert_eq!(rate(json!("keep_up"), json!("300.0 MB/s")), Ok(Value::Null));
+    assert!(
+        rate(target, Value::Null)
+            .unwrap_err()
+            .contains("even 1 MB/s failed")
     );
 }

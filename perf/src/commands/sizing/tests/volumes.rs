@@ -1,11 +1,11 @@
 //! With `--machines`, each type's volume is sized to the load.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::machines::Ranked;
 use corelog_sizing::resource::Resource;
 
 use super::machines::{ranking, sized_list};
 use super::{parse, sized, words};
-use crate::output::columns::Columns;
 
 const LIST: &str = "name,disk_space,disk_rate,price_per_month,storage_price_per_gb_month\n\
                     slow,EBS only,50MB/s,100,0.08\nfast,EBS only,1GB/s,400,0.08";
@@ -174,4 +174,46 @@ fn a_bad_or_missing_price_of_throughput_or_iops_is_refused() {
     ])
     .unwrap_err();
     assert!(error.to_string().contains("--iops-price"), "{error}");
+}
+
+#[test]
+fn an_empty_price_is_named_and_never_counts_as_free() {
+    let head = "name,disk_space,price_per_month,storage_price_per_gb_month,cross_rack_price_per_gb";
+    let size = |row: &str, flags: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("{head}\npaid,EBS only,100,0.08,0.02\n{row}")).unwrap();
+        let line = format!(
+            "--ingest 1MB/s --machines {} {flags}",
+            file.path().display()
+        );
+        super::sized(&words(&line))
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    let storage = "line 3, column 4: storage_price_per_gb_month";
+    for (row, flags, cell) in [
+        ("b,up to 16TB,100,,0.02", "", storage),
+        ("b,EBS only,100,,0.02", "", storage),
+        ("b,EBS only,100,n/a,0.02", "--disk-space 9TB", storage),
+        ("b,,100,,0.02", "--disk-space 9TB", storage),
+        (
+            "b,9TB,100,,",
+            "",
+            "line 3, column 5: cross_rack_price_per_gb",
+        ),
+    ] {
+        let error = size(row, flags).unwrap_err();
+        assert!(error.contains(cell), "{error}");
+        size(row, "--storage-price 0.1/GB --cross-rack-price 0/GB").unwrap();
+    }
+    size("local,9TB,100,,0", "").unwrap();
+    size("free,up to 16TB,100,0,0", "").unwrap();
+}
+
+#[test]
+fn a_volume_does_not_win_for_lack_of_a_price_column() {
+    let list = "name,disk_space,price_per_month\nvolume,up to 64TB,1\nlocal,64TB,2";
+    let ranking = ranking(list, &[]);
+    assert_eq!(ranking.ranked[0].name, "local");
+    assert!(ranking.warnings.concat().contains("volume have no price"));
 }

@@ -1,5 +1,6 @@
 //! Checks every number of the reference estimate, and the numbers derived from it.
 
+use corelog_report::document::columns::Columns;
 use corelog_sizing::constraint::BrokerCounts;
 use corelog_sizing::line::Line;
 
@@ -142,7 +143,7 @@ fn followers_and_readers_take_as_much_out_as_comes_in() {
 #[test]
 fn the_text_and_the_json_say_the_same() {
     let sizing = sized(&["--reference"]).unwrap();
-    let text = sizing.text(crate::output::columns::Columns::WIDE);
+    let text = sizing.text(Columns::WIDE);
     let json = serde_json::to_value(&sizing).unwrap();
     for part in ["in_the_text", "left_out"] {
         for line in json["text"][part].as_array().unwrap() {

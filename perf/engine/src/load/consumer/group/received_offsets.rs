@@ -20,7 +20,8 @@ pub struct ReceivedOffsets {
 }
 
 /// Counts how a consumer group received the records between the load's first offset and the log end, for one partition or for all.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Consumption {
     /// All records that the group should have received.
     pub records: u64,

@@ -1,0 +1,5 @@
+//! Judges the results of `reproduce`.
+
+pub mod checks;
+pub mod units;
+pub mod verdict;

@@ -149,6 +149,10 @@ impl<A> Leader<A> {
         }
     }
 
+    pub fn has_pending_acks(&self) -> bool {
+        !self.acks_of_leader.is_empty() || !self.acks_of_all.is_empty()
+    }
+
     /// Removes and returns the pending acks of level `acks` for which `is_over` is true. These stop waiting without being acknowledged.
     pub fn take_acks(&mut self, acks: Acks, is_over: impl Fn(&A) -> bool) -> Vec<A> {
         match acks {

@@ -54,7 +54,6 @@ impl<T> PendingAcks<T> {
         self.waiting.drain(..).map(|(_, token)| token)
     }
 
-    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

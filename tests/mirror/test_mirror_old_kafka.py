@@ -1,6 +1,7 @@
 """Mirrors from Kafka 2.3, which has no topic ids, accepts new partitions only on its controller, and refuses fetches above a quota."""
 
 import contextlib
+import json
 import os
 import signal
 import subprocess
@@ -9,12 +10,14 @@ import time
 import pytest
 from harness.local_cluster import WAIT_S, until
 from harness.old_kafka import OldKafka
+from harness.schema_wire import SchemaWire, error_codes
 from mirror_sides import COMPACTED, CORELOG, Pair, Side, compact, send
 from request_gate import RequestGate
 
 pytestmark = pytest.mark.long
 
 EAGER = "log.retention.check.interval.ms=200"
+FENCED_LEADER_EPOCH = 74
 SHORT = "retention.ms=1"
 OLD_VALUES = [f"old-{number}" for number in range(10)]
 
@@ -362,6 +365,31 @@ class TestOneBroker:
             pair.await_rows("starved", "it waits", lambda row: row["state"] == "waiting" and "consumer_byte_rate" in str(row["problem"]))
             kafka.set_quota("consumer_byte_rate=100000000", "clients", "corelog-mirror")
             pair.await_copy("starved")
+
+
+def test_a_mirror_starts_while_a_reassignment_leaves_a_stale_epoch_in_the_metadata(binary, folder, start_cluster):
+    """KAFKA-9212."""
+    with OldKafka("2.3", folder / "kafka", brokers=2, settings=["offsets.topic.replication.factor=1"]) as kafka:
+        pair = Pair(folder, Side(binary, kafka.bootstrap), Side(binary, start_cluster(1, CORELOG).bootstrap))
+        create(pair.source, "moving")
+        pair.source.write("moving", [os.urandom(50_000).hex() for _ in range(300)])
+        leader = pair.source.json("topic describe moving")[0]["partitions"][0]["leader"]
+        plan = folder / "plan.json"
+        plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "moving", "partition": 0, "replicas": [3 - leader]}]}))
+        flags = ["--zookeeper", f"127.0.0.1:{kafka.zookeeper.port}", "--reassignment-json-file", plan, "--throttle", 1000, "--execute"]
+        kafka.tool("kafka.admin.ReassignPartitionsCommand", *flags)
+
+        def is_fenced():
+            with SchemaWire(f"127.0.0.1:{kafka.ports[leader]}") as wire:
+                epoch = wire.ask("Metadata", {"Topics": [{"Name": "moving"}]}, 7)["Topics"][0]["Partitions"][0]["LeaderEpoch"]
+                topic = {"Topic": "moving", "Partitions": [{"CurrentLeaderEpoch": epoch, "PartitionMaxBytes": 1}]}
+                return FENCED_LEADER_EPOCH in error_codes(wire.ask("Fetch", {"ReplicaId": -1, "Topics": [topic]}, 10))
+
+        until("the leader refuses the epoch of the metadata", is_fenced)
+        # Kafka 2.3 lists the old and the new replica, and does not say that they are being reassigned.
+        with pair.mirroring("moving", "--replication-factor 1"):
+            pair.await_copy("moving")
+        assert is_fenced() and len(pair.target.values("moving")) == 300
 
 
 def test_back_adds_partitions_through_the_controller_and_checks_the_source_first(binary, folder, start_cluster):

@@ -40,6 +40,7 @@ def test_a_capture_describes_the_load_without_its_contents_and_is_sized_and_repl
     assert_absent(out, SECRET, "127.0.0.1")
 
     has(run(perf, "size", "--load", out, "--disk-space", "1TB"), "You need 1 broker", "Topics: orders has", "peak of 3 topics is unknown")
+    has(run(perf, "size", "--load", out / "workload.yaml", "--disk-space", "1TB"), "You need 1 broker", "Topics: orders has")
     has(run("env", f"CORELOG_BOOTSTRAP={bootstrap}", perf, "run", out / "workload.yaml", code=2), "needs --bootstrap")
     has(run(perf, "run", out / "workload.yaml", "-b", bootstrap, *SHORT, "--out", folder / "replay"), "Audit: passed", "class payments")
     has(run(perf, "size", "--load", out, "--from", folder / "replay", "--disk-space", "1TB"), "measured: ")

@@ -180,7 +180,7 @@ class TestOnOneNode:
     def test_perf_runs_with_worker_pods_and_its_report_sizes_a_cluster(self, release, folder, optimized_binary):
         run_perf(release, folder / "report", "1-topic-16-partitions-1kb", "--replication-factor=3", "--acks=all")
         plan = ("--disk-rate=500MB/s", "--ingest=1MB/s", "--disk-space=10TB")
-        assert "Brokers needed" in release.node.run(f"{optimized_binary}-perf", "size", f"--from={folder}/report", *plan)
+        assert "Brokers needed" in release.node.run(f"{optimized_binary}-perf", "size", "--details", f"--from={folder}/report", *plan)
         assert "MB/s" in release.shell("corelog-perf baseline --dir /var/lib/corelog --baseline-seconds 100ms --baseline-bytes 16MiB")
 
     def test_an_uninstallation_does_not_wait_for_brokers_that_never_return(self, release):

@@ -16,7 +16,7 @@ pub enum Source {
     /// A fixed input of the example calculation in `docs/sizing.md` (1 GB/s for 7 days), which that page calls the reference estimate.
     Text,
     Report(Reports),
-    /// Read from a running cluster by `corelog-perf capture`.
+    /// From a load file, or read from a running cluster by `corelog-perf capture`.
     Capture,
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for Source {
             Self::Flag => f.write_str("set by a flag"),
             Self::Default => f.write_str("default, assumed"),
             Self::Derived => f.write_str("derived from other inputs"),
-            Self::Capture => f.write_str("from the capture"),
+            Self::Capture => f.write_str("from --load"),
             Self::Text => f.write_str("the reference estimate"),
             Self::Report(reports) => match reports.files.as_slice() {
                 [file] => write!(f, "measured: {}, {}", reports.what, file.display()),

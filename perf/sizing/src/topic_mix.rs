@@ -24,6 +24,8 @@ pub struct TopicMix {
     pub peak_factor: Option<f64>,
     /// None if it is unknown for every topic. Otherwise such a topic counts with one reader.
     pub readers: Option<f64>,
+    /// The mean over the bytes that groups of a known size read.
+    pub consumers_per_group: Option<f64>,
     pub replication_factor: f64,
     pub replication_factors: BTreeSet<u64>,
     pub decompression_cost: f64,
@@ -57,7 +59,13 @@ impl TopicMix {
         });
         let codec = |topic: &CapturedTopic| Compression::named(topic.traffic.codec.as_ref()?);
         let has_readers = capture.topics.values().any(|topic| topic.readers.is_some());
+        let read = |topic: &TopicLoad| topic.log_bytes_per_s * topic.readers;
+        let consumers = |topic: &CapturedTopic| topic.consumers_per_group.unwrap_or(0.0);
+        let known_share = mean(read, &|_, topic| f64::from(consumers(topic) > 0.0));
         Self {
+            consumers_per_group: mean(read, &|_, topic| consumers(topic))
+                .zip(known_share.filter(|share| *share > 0.0))
+                .map(|(count, share)| count / share),
             cohorts: cohorts(&topics),
             partitions: topics.iter().map(|topic| topic.partitions).sum(),
             log_bytes_per_s: topics.iter().map(stored).sum(),

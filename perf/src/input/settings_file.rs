@@ -117,9 +117,15 @@ impl TryFrom<Node> for Switch {
 
 /// Kafka properties: a block of `name=value` lines, or a mapping. An error does not quote them,
 /// because they may hold passwords.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(try_from = "Node")]
 pub struct PropertyBlock(pub BTreeMap<String, String>);
+
+impl PropertyBlock {
+    pub fn set(&mut self, name: &str, value: impl ToString) {
+        self.0.insert(name.to_owned(), value.to_string());
+    }
+}
 
 impl TryFrom<Node> for PropertyBlock {
     type Error = &'static str;

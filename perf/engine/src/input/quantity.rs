@@ -124,9 +124,16 @@ pub enum Rate {
     /// Payload bytes per second, over all producers.
     Bytes(u64),
     /// Records per second, over all producers.
-    Records(u64),
+    Records(f64),
     /// A percentage of the rate that the run reached in its most recent load step at `Rate::Max`.
     PercentOfMax(f64),
+}
+
+impl Rate {
+    /// Rounds to millionths, so that a calculated rate prints as a short number.
+    pub fn records(per_s: f64) -> Self {
+        Self::Records((per_s * 1e6).round().max(1.0) / 1e6)
+    }
 }
 
 const RATE_EXAMPLE: &str = "200MB/s, 50000msg/s, 20% (of this run's max) or max";
@@ -147,7 +154,8 @@ impl FromStr for Rate {
             "%" if number > 0.0 => Ok(Self::PercentOfMax(number)),
             "%" => Err(QuantityError::Zero(text.to_owned())),
             _ => match (units::record_rate(unit), units::byte_rate(unit)) {
-                (Ok(records), _) => positive(text, number, records).map(Self::Records),
+                (Ok(records), _) => positive(text, (number * records).ceil(), 1.0)
+                    .map(|_| Self::records(number * records)),
                 (_, Ok(bytes)) => positive(text, number, bytes).map(Self::Bytes),
                 (_, Err(error)) => Err(unit_error(error, text, unit, RATE_EXAMPLE)),
             },
@@ -362,7 +370,7 @@ mod tests {
     fn a_rate_needs_its_unit() {
         assert_eq!("max".parse(), Ok(Rate::Max));
         assert_eq!("200MB/s".parse(), Ok(Rate::Bytes(200_000_000)));
-        assert_eq!("50kmsg/s".parse(), Ok(Rate::Records(50_000)));
+        assert_eq!("50kmsg/s".parse(), Ok(Rate::Records(50_000.0)));
         assert_eq!("20%".parse(), Ok(Rate::PercentOfMax(20.0)));
         assert!(matches!(
             "200".parse::<Rate>(),
@@ -446,7 +454,7 @@ mod tests {
         let texts =
             "1Mmsg/s|1M msgs/s|1000k records/sec|1000000 messages/s|86.4 billion events per day";
         for text in texts.split('|') {
-            assert_eq!(text.parse(), Ok(Rate::Records(1_000_000)), "{text}");
+            assert_eq!(text.parse(), Ok(Rate::Records(1e6)), "{text}");
         }
     }
 

@@ -12,6 +12,9 @@ pub use serde_saphyr::{Location, Spanned};
 
 use crate::input::spelling::{did_you_mean, nearest};
 
+/// Enough for the load file of a cluster with 100,000 topics.
+const NODES_MAX: usize = 10_000_000;
+
 #[derive(Debug, thiserror::Error)]
 #[error("{message}{}", .location.map_or_default(|at| format!(" (line {}, column {})", at.line(), at.column())))]
 pub struct YamlError {
@@ -26,8 +29,12 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
         merge_keys: MergeKeyPolicy::Merge,
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
         tag_policy: TagPolicy::RejectUnsupported,
-        // All machines of a list may share one anchor.
-        budget: serde_saphyr::budget! { enforce_alias_anchor_ratio: false },
+        budget: serde_saphyr::budget! {
+            // All machines of a list may share one anchor.
+            enforce_alias_anchor_ratio: false,
+            max_events: NODES_MAX,
+            max_nodes: NODES_MAX,
+        },
     };
     let mut track = Track::new();
     serde_saphyr::with_deserializer_from_str_with_options(text, options, |document| {

@@ -11,7 +11,7 @@ use super::machine::Machine;
 use super::number::{self, DecimalMark};
 use super::price::{PRICE_MAX, PricePerGb, PriceUnit, ProvisionedPrice};
 use super::resource_cell::{self, Amount};
-use super::sheet::{Cell, Place, Problem, Sheet};
+use super::sheet::{Cell, Problem, Sheet};
 use super::{csv_sheet, yaml_sheet};
 
 /// The most machine types in a list. It is limited because each needs its own sizing calculation.
@@ -52,12 +52,8 @@ impl MachineList {
     /// Parses a machine list. `file` is the file name for error messages, and its extension selects the format.
     pub fn parse(file: &str, text: &str) -> Result<Self, MachinesError> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
-        sheet(file, &text).and_then(Self::of).map_err(|problem| {
-            let position = problem
-                .place
-                .map_or_default(|Place { line, column }| format!(", line {line}, column {column}"));
-            MachinesError(format!("{file}{position}: {}", problem.message))
-        })
+        let list = sheet(file, &text).and_then(|sheet| Self::of(file, sheet));
+        list.map_err(|problem| MachinesError(problem.in_file(file)))
     }
 
     /// Sets the price of cross-rack traffic for the machines that have none.
@@ -128,7 +124,7 @@ impl MachineList {
         Ok(())
     }
 
-    fn of(sheet: Sheet) -> Result<Self, Problem> {
+    fn of(file: &str, sheet: Sheet) -> Result<Self, Problem> {
         if sheet.rows.len() > MACHINES_MAX {
             return Err(Problem::of_file(format!(
                 "the list has more than {MACHINES_MAX} machines"
@@ -149,7 +145,7 @@ impl MachineList {
                 .or_insert_with(|| Header::parse(&cell.header));
         }
         list.drop_special_prices(&mut headers);
-        let mut unavailable = Vec::new();
+        let (mut unavailable, mut rows) = (Vec::new(), Vec::new());
         let numbers = sheet.rows.iter().flatten().filter(|cell| {
             let header = headers[cell.header.as_str()].as_ref();
             header.is_some_and(|header| header.field != Field::Name)
@@ -191,7 +187,9 @@ impl MachineList {
             }
             let machine = list.machine(row, &headers, mark)?;
             list.machines.push(machine);
+            rows.push(row.as_slice());
         }
+        list.note_empty_prices(file, &rows, &headers);
         if list.machines.is_empty() {
             return Err(Problem::of_file(
                 "the list has no machine with a name and a price",
@@ -213,6 +211,32 @@ impl MachineList {
                 .push(format!("Ignored unknown columns: {}", unknown.join("; ")));
         }
         Ok(list)
+    }
+
+    /// `rows` has the cells of each machine.
+    fn note_empty_prices(
+        &mut self,
+        file: &str,
+        rows: &[&[Cell]],
+        headers: &BTreeMap<&str, Option<Header>>,
+    ) {
+        for field in [Field::StoragePrice, Field::CrossRackPrice] {
+            let is_of_field = |cell: &&Cell| {
+                let header = headers[cell.header.as_str()].as_ref();
+                header.is_some_and(|header| header.field == field)
+            };
+            let mut cells = rows.iter().copied().flatten().filter(is_of_field);
+            let Some(filled) = cells.find(|cell| !cell.is_blank()) else {
+                continue;
+            };
+            for (machine, row) in self.machines.iter_mut().zip(rows) {
+                if row.iter().filter(is_of_field).all(Cell::is_blank) {
+                    let place = row.iter().find(is_of_field).unwrap_or(&row[0]).place;
+                    let cell = Problem::at(place, &filled.header).in_file(file);
+                    machine.empty_prices.insert(field, cell);
+                }
+            }
+        }
     }
 
     /// Leaves only the on-demand price, if the list has one beside reserved or spot prices.
@@ -340,6 +364,7 @@ impl MachineList {
             return Err(not_a_price());
         }
         self.use_currency(unit.currency)?;
+        machine.has_free_storage |= header.field == Field::StoragePrice && value == 0.0;
         let per_gb = unit.bytes.map(|bytes| value * 1e9 / bytes as f64);
         match (header.field, per_gb, unit.periods_per_month) {
             (Field::Price, None, Some(periods)) => machine.price_per_month = value * periods,

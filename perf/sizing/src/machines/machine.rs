@@ -27,6 +27,10 @@ pub struct Machine {
     pub throughput_price_per_mb_s_month: Option<f64>,
     pub iops_price_per_month: Option<f64>,
     pub cross_rack_price_per_gb: Option<f64>,
+    /// The list gives 0 as the price of the storage.
+    pub(super) has_free_storage: bool,
+    /// For each price that only other rows give, the file, line and column of this machine's cell.
+    pub(super) empty_prices: BTreeMap<Field, String>,
 }
 
 impl Machine {
@@ -82,8 +86,16 @@ impl Machine {
         self.own_disks().is_none() || self.storage_price_per_gb_month > 0.0
     }
 
-    pub fn has_storage_price(&self) -> bool {
+    pub(super) fn has_storage_price(&self) -> bool {
         self.storage_price_per_month + self.storage_price_per_gb_month > 0.0
+    }
+
+    /// Whether the storage is bought apart from the machine, and nothing says what it costs.
+    pub(super) fn has_unpriced_volume(&self) -> bool {
+        let is_volume = self.needs_volume
+            || self.ceilings.contains(&Field::DiskSpace)
+            || self.has_volume() && self.empty_prices.contains_key(&Field::StoragePrice);
+        is_volume && !self.has_storage_price() && !self.has_free_storage
     }
 
     pub(super) fn set(&mut self, field: Field, amount: Amount) {

@@ -5,7 +5,7 @@ use corelog_perf_engine::plural::counted;
 use serde::Serialize;
 
 use super::field::Field;
-use super::list::MachineList;
+use super::list::{MachineList, MachinesError};
 use super::machine::Machine;
 use crate::defaults::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
 use crate::estimate::Estimate;
@@ -24,7 +24,8 @@ pub struct Ranking {
     pub max_utilization_percent: Percent,
     /// Whether the costs are for consumers that read from a replica in their own rack.
     pub reads_from_followers: bool,
-    /// The machine types that can carry the load, the cheapest first.
+    /// The machine types that can carry the load, the cheapest first. Those whose volume has no
+    /// price come last.
     pub ranked: Vec<Ranked>,
     /// The machine types that cannot carry the load, in the order of the file.
     pub unsuitable: Vec<Unsuitable>,
@@ -86,7 +87,7 @@ pub struct Unsuitable {
 
 impl Ranking {
     /// Ranks the machine types in `list` by monthly cost. `estimate` sizes the load on one machine type, or gives None if its disk size is unknown.
-    pub fn of<Error>(
+    pub fn of<Error: From<MachinesError>>(
         list: &MachineList,
         utilisation_max: Percent,
         reads_from_followers: bool,
@@ -114,6 +115,9 @@ impl Ranking {
                 estimate(machine)?
             };
             let Some(estimate) = sized else {
+                if !machine.has_shared_core && machine.needs_volume {
+                    check_prices(machine, None)?;
+                }
                 let reason = if machine.has_shared_core {
                     "It has less than one core."
                 } else if machine.needs_volume {
@@ -132,17 +136,14 @@ impl Ranking {
             if estimate.answer.brokers.is_some() {
                 bursting.extend(at_ceiling(machine, &estimate).map(|field| (field, name.clone())));
                 capped.extend(is_capped_by_flag(machine, &estimate).then(|| name.clone()));
-                unpriced.extend(
-                    (machine.needs_volume && !machine.has_storage_price()).then(|| name.clone()),
-                );
+                unpriced.extend(machine.has_unpriced_volume().then(|| name.clone()));
             }
             match estimate.answer.brokers {
-                Some(brokers) => ranking.ranked.push(Ranked::of(
-                    machine,
-                    brokers,
-                    estimate,
-                    reads_from_followers,
-                )),
+                Some(brokers) => {
+                    let ranked = Ranked::of(machine, brokers, estimate, reads_from_followers);
+                    check_prices(machine, Some(ranked.cost_per_month))?;
+                    ranking.ranked.push(ranked);
+                }
                 None => ranking.unsuitable.push(Unsuitable {
                     name,
                     reason: reason(&estimate),
@@ -155,7 +156,10 @@ impl Ranking {
                 .cost_per_month
                 .total
                 .total_cmp(&other.cost_per_month.total);
-            by_cost.then(one.brokers.cmp(&other.brokers))
+            let by_gap = unpriced
+                .contains(&one.name)
+                .cmp(&unpriced.contains(&other.name));
+            by_gap.then(by_cost).then(one.brokers.cmp(&other.brokers))
         });
         let mut doubts = by_field(bursting, |field, machines| {
             format!(
@@ -171,7 +175,7 @@ impl Ranking {
         }
         if !unpriced.is_empty() {
             doubts.push(format!(
-                "The volumes of {} have no price. Set --storage-price, such as 0.08/GB.",
+                "The volumes of {} have no price, so they rank last. Set --storage-price, such as 0.08/GB.",
                 named(&unpriced)
             ));
         }
@@ -272,6 +276,28 @@ impl Ranked {
             estimate,
         }
     }
+}
+
+/// Refuses an empty cell that would make a part of the machine's `cost` free, while other machines
+/// pay for it.
+fn check_prices(machine: &Machine, cost: Option<Cost>) -> Result<(), MachinesError> {
+    let has_unpriced_traffic = cost.is_some_and(|cost| cost.cross_rack.is_none());
+    for (field, is_needed, flag) in [
+        (
+            Field::StoragePrice,
+            machine.has_unpriced_volume(),
+            "storage",
+        ),
+        (Field::CrossRackPrice, has_unpriced_traffic, "cross-rack"),
+    ] {
+        if let Some(cell) = machine.empty_prices.get(&field).filter(|_| is_needed) {
+            return Err(MachinesError(format!(
+                "{cell}: the value is missing for {}; fill it in, write 0 if it is free, or set --{flag}-price",
+                machine.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Groups the machine names in `found` by field, and makes one message per field by calling `sentence` with the field and the names.

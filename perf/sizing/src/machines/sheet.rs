@@ -53,6 +53,13 @@ impl Problem {
         }
     }
 
+    pub fn in_file(&self, file: &str) -> String {
+        let position = self
+            .place
+            .map_or_default(|Place { line, column }| format!(", line {line}, column {column}"));
+        format!("{file}{position}: {}", self.message)
+    }
+
     pub fn of_file(message: impl Into<String>) -> Self {
         Self {
             place: None,

@@ -33,7 +33,7 @@ pub struct CaptureArgs {
     /// Replace the topic names by numbers. Group names are never stored
     #[arg(long, alias = "anonymise")]
     pub anonymize: bool,
-    /// Write capture.json, capture.txt and workload.yaml to this directory, which must be new or
+    /// Write the load file workload.yaml, capture.json and capture.txt to this directory, which must be new or
     /// empty [default: results/DATE-capture]
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

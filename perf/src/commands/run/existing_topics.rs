@@ -1,9 +1,13 @@
-//! Makes the plan describe the topics that already exist, so that the report says what was measured.
+//! The topics that already exist. A run does not write to those of an application, and its plan
+//! describes the others, so that the report says what was measured.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::RunError;
+use super::topics;
 use crate::kafka::client::cluster::{Cluster, Settings};
 use crate::kafka::client::error::ClientError;
+use crate::load::consumer::foreign::find_foreign_record;
 use crate::output::plural::counted;
 use crate::setup::plan::LoadPlan;
 use crate::setup::run_flags::RunArgs;
@@ -36,6 +40,36 @@ pub fn describe(cluster: &Cluster, names: &[String]) -> Result<ExistingTopics, C
         }
     }
     Ok(existing)
+}
+
+/// Refuses to produce to a `--topic` that has an application's records. The load's records would
+/// reach its consumers, and retention or compaction would delete its own records in their favour.
+pub fn refuse_foreign_records(
+    cluster: &Cluster,
+    arguments: &RunArgs,
+    plan: &LoadPlan,
+) -> Result<(), RunError> {
+    let is_guarded = !arguments.allow_data_loss && !plan.only_reads();
+    let Some(name) = arguments.topic.as_ref().filter(|_| is_guarded) else {
+        return Ok(());
+    };
+    for topic in topics::names(name, plan.topics) {
+        match cluster.partition_states(&topic) {
+            Ok(None) => continue,
+            Ok(Some(_)) => {}
+            Err(ClientError::Refused { code, .. }) if code.is_retriable() => {}
+            Err(error) => return Err(error.into()),
+        }
+        let reason = match cluster.once_ready(&topic, find_foreign_record) {
+            Ok(None) => continue,
+            Ok(Some((partition, offset))) => format!(
+                "has records that corelog-perf did not write, such as offset {offset} of partition {partition}"
+            ),
+            Err(error) => format!("exists, and may have an application's records ({error})"),
+        };
+        return Err(RunError::ForeignRecords { topic, reason });
+    }
+    Ok(())
 }
 
 /// Returns a warning for each requested setting that an existing topic does not have.

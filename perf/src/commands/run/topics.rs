@@ -98,6 +98,27 @@ pub fn create(
     Ok((topics.collect::<Result<_, _>>()?, created))
 }
 
+/// The lowest `max.message.bytes` among the topics of each part of the plan. None if the brokers do
+/// not describe it.
+pub fn batch_limits(
+    cluster: &Cluster,
+    plan: &LoadPlan,
+    mut names: &[String],
+    created: &[String],
+) -> Vec<Option<usize>> {
+    let limit = |name: &String| {
+        let configs = cluster.topic_settings(name).ok()?;
+        configs.get("max.message.bytes")?.as_ref()?.parse().ok()
+    };
+    let of_part = |part: &LoadPlan| {
+        let own = names.split_off(..part.topics as usize).unwrap_or_default();
+        // The topics that the run created have equal configs.
+        let (new, old): (Vec<_>, Vec<_>) = own.iter().partition(|name| created.contains(name));
+        new.into_iter().take(1).chain(old).filter_map(limit).min()
+    };
+    plan.parts().iter().map(of_part).collect()
+}
+
 /// Warns if the plan's records are too large for a topic with these configs.
 pub fn size_warning(plan: &LoadPlan, configs: Option<&Settings>) -> Option<String> {
     let largest_bytes = plan.largest_message_bytes();

@@ -232,11 +232,13 @@ impl Case {
         arguments.skip_backlog = true;
         arguments.keep_topic = false;
         arguments.saturate = false;
+        // The topic is new, and reading it between rounds would disturb the warm-up.
+        arguments.allow_data_loss = true;
         Ok(arguments)
     }
 
     /// Parses the case's validated flags plus `more`, which must be valid with any case.
-    fn known_arguments(&self, more: &[String]) -> RunArgs {
+    pub fn known_arguments(&self, more: &[String]) -> RunArgs {
         self.arguments(more)
             .expect("the flags are known to be good")
     }
@@ -299,9 +301,4 @@ fn split_overridden(words: Vec<String>, more: &[String]) -> (Vec<String>, Vec<St
         awaits_value = is_overridden && !word.contains('=');
         !is_overridden
     })
-}
-
-pub fn override_note(overridden: &[String]) -> Option<String> {
-    let flags = overridden.join(" ");
-    (!flags.is_empty()).then(|| format!("The command line overrides the case file's {flags}."))
 }

@@ -3,7 +3,7 @@
 
 use super::SeriesError;
 use super::case::{Case, Draft, Subcommand};
-use crate::commands::run::RunError;
+use crate::commands::run::{RunError, refuse_foreign_records};
 use crate::commands::sweep::{Point, Sweep, SweepError};
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::error::ClientError;
@@ -92,6 +92,7 @@ pub fn refusal_by(
     sweep: &Sweep,
 ) -> Result<Option<SweepError>, RunError> {
     let plan = case.plan()?;
+    refuse_foreign_records(cluster, &case.known_arguments(&[]), &plan)?;
     let refusal = |reason| Ok(Some(refused(case.workload(), case.point(), reason)));
     if sweep.varies("replication-factor") {
         let brokers = cluster.brokers()?.len();
@@ -104,7 +105,7 @@ pub fn refusal_by(
     }
     if sweep.varies("topic-config") {
         // Only the broker knows its configs, so it judges them on an empty topic.
-        let name = format!("corelog-perf-check-{:08x}", rand::random::<u32>());
+        let name = format!("{}check-{:08x}", plan.topic_prefix, rand::random::<u32>());
         let replication = plan.replication.min(cluster.brokers()?.len() as u16);
         match cluster.create_topic(&name, 1, replication, &plan.topic_settings) {
             Ok(_) => cluster.delete_topic(&name)?,

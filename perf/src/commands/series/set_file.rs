@@ -154,7 +154,7 @@ mod tests {
             ("--rate search --hold p99:10ms --try-duration 1s", Rate::Max),
             ("--rate max,20%", Rate::Max),
             ("--rate 10MB/s,50MB/s", Rate::Bytes(50_000_000)),
-            ("--rate 700msg/s --backlog 1GB", Rate::Records(700)),
+            ("--rate 700msg/s --backlog 1GB", Rate::Records(700.0)),
         ] {
             let flags = format!("1-topic-16-partitions-1kb {offer} --duration 9s --topic mine");
             let flags = flags.split_whitespace().map(str::to_owned).collect();

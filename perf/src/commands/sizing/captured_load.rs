@@ -1,4 +1,4 @@
-//! Reads the capture that `--load` names, and takes the load's inputs from it.
+//! Reads the load file or the capture that `--load` names, and takes the load's inputs from it.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -15,7 +15,10 @@ use serde::Deserialize;
 use super::error::SizeError;
 use super::load_flags::DemandArgs;
 use super::measured_load::MeasuredLoad;
+use crate::commands::capture::load_file_text;
 use crate::input::text_file;
+use crate::kafka::compression::Compression;
+use crate::setup::load_file::{LoadFile, NAME_IN_CAPTURE};
 
 const PARTITIONS_MAX: u32 = 1_000_000;
 const REPLICATION_FACTOR_MAX: u16 = 100;
@@ -24,22 +27,40 @@ const RETENTION_CHECK_S: f64 = 300.0;
 
 pub struct CapturedLoad {
     mix: Rc<TopicMix>,
+    /// These two come only from a load file.
+    peak_factor: Option<f64>,
+    request_bytes: Option<f64>,
     /// What the capture lacks, and what the plan assumes instead.
     pub warnings: Vec<String>,
 }
 
 impl CapturedLoad {
     pub fn read(path: &Path, flags: &DemandArgs) -> Result<Self, SizeError> {
-        let path = if path.is_dir() {
-            path.join("capture.json")
-        } else {
-            path.to_owned()
-        };
+        let in_directory = ["capture.json", NAME_IN_CAPTURE].map(|name| path.join(name));
+        let path = in_directory
+            .into_iter()
+            .find(|file| file.is_file())
+            .unwrap_or_else(|| path.to_owned());
         let invalid = |reason: String| SizeError::Capture {
             path: path.clone(),
             reason,
         };
-        let mut capture = parse(&path).map_err(invalid)?;
+        if path.is_dir() {
+            return Err(invalid(format!(
+                "the directory has neither capture.json nor {NAME_IN_CAPTURE}"
+            )));
+        }
+        let text = text_file::read(&path).map_err(|error| invalid(error.to_string()))?;
+        let file = load_file(&path, &text)?;
+        let mut capture = match &file {
+            Some(file) => file.capture(|_| true),
+            None => parse(&text).map_err(invalid)?,
+        };
+        let peak_factor = file.as_ref().and_then(|file| Some(file.peak_factor?.0));
+        let flags = &DemandArgs {
+            peak_factor: flags.peak_factor.or(peak_factor),
+            ..flags.clone()
+        };
         let has = |rate: fn(&CapturedTopic) -> Option<f64>| {
             capture.topics.values().any(|topic| rate(topic) > Some(0.0))
         };
@@ -59,7 +80,11 @@ impl CapturedLoad {
             return Err(invalid("the byte rates are unknown; capture again with Read on the topics, or set --ingest or --message-size".to_owned()));
         }
         let record_bytes = flags.message_size.map_or(MESSAGE_BYTES, |size| size.0) as f64;
-        let mut warnings = gaps(&capture, flags, record_bytes);
+        let mut warnings = Vec::from_iter(match &file {
+            Some(file) => missing_ratio(file).filter(|_| flags.compression_ratio.is_none()),
+            None => changed_load_file(&path, &capture),
+        });
+        warnings.extend(gaps(&capture, file.as_ref(), flags, record_bytes));
         if !has_records && !has_bytes {
             warnings.insert(0, "The capture saw no traffic. Capture at a busy time, or set --ingest, which all partitions then share.".to_owned());
             for topic in capture
@@ -84,6 +109,8 @@ impl CapturedLoad {
         }
         Ok(Self {
             mix: Rc::new(mix),
+            peak_factor,
+            request_bytes: file.as_ref().and_then(LoadFile::request_bytes),
             warnings,
         })
     }
@@ -113,8 +140,12 @@ impl CapturedLoad {
             compression_ratio: Some(captured(payload / compressed)),
             framing_factor: Some(captured((stored / compressed).max(1.0))),
             batch_bytes: whole(stored / mix.sum(|topic| topic.log_bytes_per_s / topic.batch_bytes)),
-            request_bytes: of_reports.request_bytes.filter(|_| of_reports.is_replay),
-            peak_factor: mix.peak_factor.map(captured),
+            request_bytes: (of_reports.request_bytes.filter(|_| of_reports.is_replay))
+                .or_else(|| whole(self.request_bytes?)),
+            consumers_per_group: (mix.consumers_per_group.and_then(whole)).or(of_reports
+                .consumers_per_group
+                .filter(|_| of_reports.is_replay)),
+            peak_factor: self.peak_factor.or(mix.peak_factor).map(captured),
             readers: mix.readers.map(|count| captured(Groups::nearest(count))),
             replication_factor: Some(captured(mix.main_replication_factor())),
             retention_s: whole(kept_s.clamp(1.0, TIME_S_MAX as f64)),
@@ -143,8 +174,55 @@ fn is_rate(value: f64) -> bool {
     (0.0..=INGEST_BYTES_PER_S_MAX as f64).contains(&value)
 }
 
-fn parse(path: &Path) -> Result<Capture, String> {
-    let text = text_file::read(path).map_err(|error| error.to_string())?;
+/// None for a JSON file whose topics are not a list, which may be a `capture.json`.
+fn load_file(path: &Path, text: &str) -> Result<Option<LoadFile>, SizeError> {
+    let json = corelog_base::checked_json::value(text.as_bytes());
+    let has_json_name = path.extension().is_some_and(|end| end == "json");
+    if json.map_or(has_json_name, |json| !json["topics"].is_array()) {
+        return Ok(None);
+    }
+    let file = LoadFile::parse(&path.display().to_string(), text)?;
+    let beside = path.with_file_name("capture.json");
+    match file {
+        Some(file) => Ok(Some(file)),
+        // The workload of a capture up to release 0.5.0 lacks the retention and the sizes.
+        None if beside.is_file() => Err(SizeError::Capture {
+            path: path.to_owned(),
+            reason: format!(
+                "not a load file; size the capture with --load {}",
+                beside.display()
+            ),
+        }),
+        None => Err(SizeError::Capture {
+            path: path.to_owned(),
+            reason: "not a capture, and not a load file, whose topics are a list such as \
+                     [{name: orders, rate: 20MB/s, partitions: 12}]"
+                .to_owned(),
+        }),
+    }
+}
+
+fn missing_ratio(file: &LoadFile) -> Option<String> {
+    let mut topics = file.topics.iter();
+    let topic = topics
+        .find(|topic| topic.codec() != Compression::None && topic.compression_ratio.is_none())?;
+    Some(format!(
+        "The plan counts no saving for compressed topics without a compressionRatio, such as {}.",
+        topic.name
+    ))
+}
+
+/// A user who changed the load file of a capture expects the plan to follow it.
+fn changed_load_file(path: &Path, capture: &Capture) -> Option<String> {
+    let beside = path.with_file_name(NAME_IN_CAPTURE);
+    let text = text_file::read(&beside).ok()?;
+    let is_changed = text.contains("\ntopics:") && text != load_file_text(capture);
+    is_changed.then(|| {
+        format!("The plan is for capture.json. {NAME_IN_CAPTURE} differs from it, so give that file to --load to size your changes.")
+    })
+}
+
+fn parse(text: &str) -> Result<Capture, String> {
     let value = corelog_base::checked_json::value(text.as_bytes());
     let capture = value
         .and_then(Capture::deserialize)
@@ -175,6 +253,7 @@ fn is_possible(topic: &CapturedTopic) -> bool {
         traffic.payload_bytes_per_s,
         topic.offsets_per_s,
         topic.readers,
+        topic.consumers_per_group,
     ];
     let hours = topic
         .history
@@ -193,7 +272,12 @@ fn is_possible(topic: &CapturedTopic) -> bool {
         && (1..=REPLICATION_FACTOR_MAX).contains(&topic.replication_factor)
 }
 
-fn gaps(capture: &Capture, flags: &DemandArgs, record_bytes: f64) -> Vec<String> {
+fn gaps(
+    capture: &Capture,
+    file: Option<&LoadFile>,
+    flags: &DemandArgs,
+    record_bytes: f64,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut warn = |what: &str, lacks: &dyn Fn(&CapturedTopic) -> bool, instead: &str| {
         let names = Vec::from_iter(
@@ -211,6 +295,11 @@ fn gaps(capture: &Capture, flags: &DemandArgs, record_bytes: f64) -> Vec<String>
         warnings.push(format!("The {what} of {topics} is unknown. {instead}."));
     };
     let is_active = |topic: &CapturedTopic| topic.traffic.records_per_s > Some(0.0);
+    let is_sized_as_it_is = |topic: &CapturedTopic| {
+        let configs = &topic.configs;
+        let is_unlimited = configs.retention_ms == Some(-1) && configs.retention_bytes < Some(0);
+        !is_active(topic) || is_unlimited || configs.compacted == Some(true)
+    };
     warn(
         "traffic",
         &|topic| topic.traffic.records_per_s.is_none(),
@@ -234,7 +323,7 @@ fn gaps(capture: &Capture, flags: &DemandArgs, record_bytes: f64) -> Vec<String>
     }
     warn(
         "present size",
-        &|topic| topic.size_bytes.is_none(),
+        &|topic| topic.size_bytes.is_none() && (file.is_none() || is_sized_as_it_is(topic)),
         "The plan lacks idle topics, and has 7 days of compacted and unlimited ones",
     );
     if flags.readers.is_none() {
@@ -244,11 +333,14 @@ fn gaps(capture: &Capture, flags: &DemandArgs, record_bytes: f64) -> Vec<String>
             "The plan assumes 1 (--readers)",
         );
     }
-    if flags.peak_factor.is_none() {
-        let instead = format!(
-            "The plan has the rate of the captured {} (--peak-factor)",
-            seconds(capture.seconds)
+    let is_measured =
+        file.is_none_or(|file| file.topics.iter().any(|topic| topic.measured.is_some()));
+    if flags.peak_factor.is_none() && is_measured {
+        let rate = file.map_or_else(
+            || format!("captured {}", seconds(capture.seconds)),
+            |_| "file".to_owned(),
         );
+        let instead = format!("The plan has the rate of the {rate} (--peak-factor)");
         warn(
             "peak",
             &|topic| is_active(topic) && topic.history.is_none(),

@@ -83,6 +83,9 @@ pub struct SizeArgs {
     /// IOPS that a volume has without a charge, such as 3000 [default: 0]
     #[arg(long, value_name = "COUNT", requires = "machines", value_parser = value_parser!(u64).range(0..=1_000_000_000), allow_hyphen_values = true, help_heading = "Cost")]
     pub included_iops: Option<u64>,
+    /// After the answer, also show the calculation, every input with its source, and all warnings
+    #[arg(long, aliases = ["explain", "verbose"])]
+    pub details: bool,
     /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,

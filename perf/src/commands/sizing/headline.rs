@@ -59,7 +59,7 @@ fn solved(estimate: &Estimate) -> Option<String> {
         (true, None, None) => return None,
         (true, Some(_), None) => format!("can hold a retention of {kept} at {rate}"),
         (true, _, Some(disk)) if demand.topics.is_some() => {
-            format!("can hold the captured topics with {disk} of disk each")
+            format!("can hold the topics with {disk} of disk each")
         }
         (true, _, Some(disk)) => format!("can hold {rate} for {kept} with {disk} of disk each"),
         (false, None, None) => format!("can carry {rate}"),

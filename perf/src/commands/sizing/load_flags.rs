@@ -26,8 +26,9 @@ use crate::input::quantity::{self, Bytes, QuantityError, Rate};
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Load")]
 pub struct DemandArgs {
-    /// Size the topics in this directory of `corelog-perf capture`. The flags below override the capture, and --ingest scales it
-    #[arg(long, value_name = "DIR")]
+    /// Size the topics of this load file, or of this directory of `corelog-perf capture`. The flags below override them, and --ingest
+    /// scales them
+    #[arg(long, value_name = "PATH")]
     pub load: Option<PathBuf>,
     /// Average produce rate before compression: 200MB/s, or 1Mmsg/s with --message-size [default with --brokers: the highest]
     #[arg(long, value_name = "RATE", value_parser = ingest, allow_hyphen_values = true)]
@@ -56,7 +57,7 @@ pub struct DemandArgs {
     /// How many of the --readers lag behind and read from disk [default: 0]
     #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
     pub cold_readers: Option<Groups>,
-    /// Consumers in each group; a request with keys wakes many of them [default: those of the --from run, or enough for --consumer-rate]
+    /// Consumers in each group; a request with keys wakes many of them [default: those of --load or of the --from run, or enough for --consumer-rate]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
     pub consumers: Option<u64>,
     /// Record keys. With uniform keys, a request has a small batch for each of many partitions, which replaces --batch-bytes
@@ -141,7 +142,7 @@ fn lost_broker() -> impl TypedValueParser<Value = LostBroker> {
 #[derive(Clone, Copy, Debug)]
 pub enum Ingest {
     BytesPerS(u64),
-    MessagesPerS(u64),
+    MessagesPerS(f64),
 }
 
 /// Parses an absolute rate. `max` and percentages are rejected, because only a run knows its maximum.
@@ -360,7 +361,7 @@ impl DemandArgs {
             (None, _) => {
                 return Err(SizeError::Missing {
                     flag: "ingest",
-                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size; or give a capture with --load, or --brokers to find the highest rate",
+                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size; or give a load file or a capture with --load, or --brokers to find the highest rate",
                 });
             }
             (Some(Ingest::MessagesPerS(_)), None) => {
@@ -369,7 +370,9 @@ impl DemandArgs {
                     what: "--ingest is in messages per second, so give their size, such as 1KB",
                 });
             }
-            (Some(Ingest::MessagesPerS(messages)), Some(size)) => messages.saturating_mul(size),
+            (Some(Ingest::MessagesPerS(messages)), Some(size)) => {
+                (messages * size as f64).round().max(1.0) as u64
+            }
             (Some(Ingest::BytesPerS(bytes_per_s)), _) => bytes_per_s,
         };
         if ingest > INGEST_BYTES_PER_S_MAX {

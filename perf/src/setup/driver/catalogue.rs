@@ -18,7 +18,6 @@ use Treatment::{NoEffect, NotApplied, NotSupported, Only};
 pub type Catalogue = &'static [(&'static str, Treatment)];
 
 pub const COMMON: Catalogue = &[
-    ("client.id", NoEffect),
     ("client.dns.lookup", NoEffect),
     ("connections.max.idle.ms", NoEffect),
     ("default.api.timeout.ms", NoEffect),

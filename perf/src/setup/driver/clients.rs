@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::catalogue;
 use super::properties::Properties;
 use crate::input::settings_file::FileError;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::compression::Compression;
 use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
@@ -22,6 +23,7 @@ pub struct Clients {
 
 #[derive(Clone, Debug, Default)]
 pub struct ProducerConfig {
+    pub client_id: Option<ClientId>,
     pub acks: Option<Acks>,
     pub linger: Option<Duration>,
     pub batch_bytes: Option<u64>,
@@ -36,6 +38,7 @@ pub struct ProducerConfig {
 
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerConfig {
+    pub client_id: Option<ClientId>,
     pub fetch_bytes_max: Option<u64>,
     pub partition_fetch_bytes_max: Option<u64>,
     pub fetch_bytes_min: Option<u64>,
@@ -69,6 +72,7 @@ impl Clients {
     ) -> Result<Self, FileError> {
         Ok(Self {
             producer: ProducerConfig {
+                client_id: producer.client_id()?,
                 acks: producer.acks()?,
                 linger: producer.linger()?,
                 batch_bytes: producer.whole("batch.size")?,
@@ -81,6 +85,7 @@ impl Clients {
                 request_timeout: producer.milliseconds("request.timeout.ms")?,
             },
             consumer: ConsumerConfig {
+                client_id: consumer.client_id()?,
                 fetch_bytes_max: consumer.whole("fetch.max.bytes")?,
                 partition_fetch_bytes_max: consumer.whole("max.partition.fetch.bytes")?,
                 fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
@@ -135,10 +140,10 @@ impl Clients {
         Self {
             producer: merged!(ProducerConfig, self.producer, lower.producer,
                 acks linger batch_bytes request_bytes in_flight_max idempotence compression retries
-                transaction_timeout request_timeout),
+                transaction_timeout request_timeout client_id),
             consumer: merged!(ConsumerConfig, self.consumer, lower.consumer,
                 fetch_bytes_max partition_fetch_bytes_max fetch_bytes_min fetch_wait_ms_max
-                request_timeout is_read_committed, group),
+                request_timeout is_read_committed client_id, group),
         }
     }
 }

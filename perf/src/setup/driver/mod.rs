@@ -32,8 +32,10 @@ struct DriverFile {
     max_concurrent_transactions: Option<Count>,
     offset_commit_linger_ms: Option<String>,
     requests_per_transaction: Option<Count>,
+    reset_to_latest: Option<Switch>,
     skip_create_topic: Option<Switch>,
     sync: Option<Switch>,
+    topic_prefix: Option<String>,
     use_transactions: Option<Switch>,
 }
 
@@ -48,6 +50,8 @@ pub struct Driver {
     /// One address or several, separated by commas.
     pub bootstrap: Option<String>,
     pub replication_factor: Option<u16>,
+    /// What the names of temporary topics must start with, as under a prefixed ACL.
+    pub topic_prefix: Option<String>,
     /// The topic configs. They are passed on unchecked, because only the broker knows which configs it supports.
     pub topic_config: BTreeMap<String, String>,
     /// The number of records per transaction. `None` if the file does not use transactions.
@@ -96,6 +100,9 @@ impl Driver {
         }
         // `reset` (delete old test topics) has no effect: a run deletes the topics that it creates.
         let mut without_effect = BTreeSet::from_iter(keys.reset.map(|_| "reset".to_owned()));
+        // Nor has `resetToLatest`: consumers always start at the log end.
+        without_effect.extend(keys.reset_to_latest.map(|_| "resetToLatest".to_owned()));
+        let topic_prefix = topic_prefix(file, &keys)?;
         let transaction_records = transaction_records(&keys);
         let (common_security, mut common) = split_security(keys.common_config);
         let (producer_security, of_producer) = split_security(keys.producer_config);
@@ -144,6 +151,7 @@ impl Driver {
         }
         let mut driver = Self {
             transaction_records,
+            topic_prefix,
             security: SecurityProperties(security),
             not_applied: BTreeSet::new(),
             without_effect,
@@ -218,6 +226,28 @@ fn transaction_records(keys: &DriverFile) -> Option<u32> {
         return None;
     };
     Some(records.map_or(1, |Count(records)| records.max(1)))
+}
+
+/// `topicPrefix`, with a separator at its end.
+fn topic_prefix(file: &str, keys: &DriverFile) -> Result<Option<String>, FileError> {
+    const SEPARATORS: [char; 3] = ['-', '.', '_'];
+    const BYTES_MAX: usize = 200;
+    let prefix = substituted(keys.topic_prefix.as_deref().unwrap_or_default());
+    let is_legal = |letter: char| letter.is_ascii_alphanumeric() || SEPARATORS.contains(&letter);
+    if prefix.len() > BYTES_MAX || !prefix.chars().all(is_legal) {
+        return Err(FileError::Value {
+            file: file.to_owned(),
+            key: "topicPrefix".to_owned(),
+            expected: "at most 200 letters, digits, '-', '.' and '_'",
+            got: prefix,
+        });
+    }
+    let separator = if prefix.ends_with(SEPARATORS) {
+        ""
+    } else {
+        "-"
+    };
+    Ok((!prefix.is_empty()).then(|| prefix + separator))
 }
 
 fn not_supported(file: &str, key: &str, reason: String) -> FileError {

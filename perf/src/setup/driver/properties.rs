@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::catalogue::{self, COMMON, Catalogue, Treatment};
 use crate::input::settings_file::FileError;
 use crate::input::spelling::nearest;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::compression::Compression;
 use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
@@ -68,6 +69,12 @@ impl<'a> Properties<'a> {
 
     pub fn text(&mut self, name: &'static str) -> Result<Option<String>, FileError> {
         self.take(name, "a string", |value| Some(value.to_owned()))
+    }
+
+    /// An empty `client.id` is the Java client's default.
+    pub fn client_id(&mut self) -> Result<Option<ClientId>, FileError> {
+        let id = self.take("client.id", "at most 1024 bytes long", ClientId::named)?;
+        Ok(id.filter(|id| !id.name().is_empty()))
     }
 
     pub fn whole(&mut self, name: &'static str) -> Result<Option<u64>, FileError> {

@@ -72,9 +72,9 @@ impl FromStr for Ramp {
             (Rate::Bytes(from), Rate::Bytes(to)) => between(from as f64, to as f64)?
                 .map(|rate| Rate::Bytes(whole(rate)))
                 .collect(),
-            (Rate::Records(from), Rate::Records(to)) => between(from as f64, to as f64)?
-                .map(|rate| Rate::Records(whole(rate)))
-                .collect(),
+            (Rate::Records(from), Rate::Records(to)) => {
+                between(from, to)?.map(Rate::records).collect()
+            }
             (Rate::PercentOfMax(from), Rate::PercentOfMax(to)) => {
                 between(from, to)?.map(Rate::PercentOfMax).collect()
             }
@@ -107,7 +107,7 @@ mod tests {
         );
         assert_eq!(
             rates("1kmsg/s..2kmsg/s:3"),
-            [1000, 1500, 2000].map(Rate::Records)
+            [1000.0, 1500.0, 2000.0].map(Rate::Records)
         );
         assert_eq!(
             rates("10%..90%:5"),
@@ -137,6 +137,6 @@ mod tests {
             let message = message(&format!("1MB/s..2MB/s:{steps}"));
             assert!(message.contains("from 2 to 100"), "{message}");
         }
-        assert!(message("1msg/s..3msg/s:8").contains("too narrow"));
+        assert!(message("1B/s..3B/s:8").contains("too narrow"));
     }
 }

@@ -170,13 +170,13 @@ fn a_commit_linger_is_the_commit_interval_of_groups_without_auto_commit() {
 
 #[test]
 fn the_unused_settings_of_a_driver_are_reported() {
-    let text = "reset: true\nproducerConfig: {client.id: a, transaction.timeout.ms: 9}\n\
+    let text = "reset: true\nproducerConfig: {max.block.ms: 1, transaction.timeout.ms: 9}\n\
                 consumerConfig: {enable.auto.commit: true, offsetCommitLingerMs: 9, auto.offset.reset: latest}";
     let names = [
         "transaction.timeout.ms",
         "offsetCommitLingerMs",
         "auto.offset.reset",
-        "client.id",
+        "max.block.ms",
         "reset",
     ];
     assert_reported(&plan_with(&[("--driver=", text)], "").unwrap(), &names);
@@ -234,4 +234,64 @@ fn a_topic_accepts_the_largest_size_of_a_distribution_unless_a_limit_is_set() {
     assert!(limit("{1MB-5MB: 1}", "") > Some(3 << 20));
     let flag = "--topic-config max.message.bytes=9000";
     assert_eq!(limit("{1MB-5MB: 1}", flag), Some(9000));
+}
+
+#[test]
+fn producers_and_consumers_use_the_client_ids_of_their_files() {
+    let ids = |text, flags| {
+        let plan = plan_with(&[("--driver=", text)], flags).unwrap();
+        assert!(!plan.notices().concat().contains("depend on"));
+        [plan.client_id, plan.fetch.client_id].map(|id| id.name())
+    };
+    let both = "commonConfig: client.id=tenant\nconsumerConfig: client.id=reader";
+    assert_eq!(ids(both, ""), ["tenant", "reader"]);
+    assert_eq!(ids(both, "--command-property client.id=a"), ["a", "a"]);
+    assert_eq!(ids("producerConfig: client.id=", ""), ["corelog-perf"; 2]);
+}
+
+#[test]
+fn a_drivers_topic_prefix_starts_the_temporary_names_and_reset_to_latest_is_accepted() {
+    let plan = |text| plan_with(&[("--driver=", text)], "");
+    let accepted = plan("topicPrefix: team.a\nresetToLatest: true").unwrap();
+    assert_eq!(accepted.topic_prefix, "team.a-corelog-perf-");
+    assert_reported(&accepted, &["resetToLatest"]);
+    assert_eq!(
+        plan("topicPrefix: ''").unwrap().topic_prefix,
+        "corelog-perf-"
+    );
+    assert!(plan("topicPrefix: a/b").is_err());
+}
+
+#[test]
+fn batches_stay_within_what_the_topic_accepts() {
+    for (flags, described, expected) in [
+        ("", Some(500_000), 500_000),
+        ("", Some(3_000_000), 2_097_152),
+        ("", None, 1_048_588),
+        ("--topic-config max.message.bytes=9000", None, 9_000),
+        ("--compression lz4", Some(1_000_000), 900_000),
+    ] {
+        let driver = [("--driver=", "producerConfig: batch.size=2097152")];
+        let mut plan = plan_with(&driver, flags).unwrap();
+        plan.limit_batches(&[described]);
+        assert_eq!(plan.batch_bytes_max, expected, "{flags} {described:?}");
+    }
+}
+
+#[test]
+fn a_record_rate_keeps_its_fraction() {
+    let text = format!("{SHAPE}messageSize: 100\nproducerRate: 2.5");
+    for (flags, expected) in [
+        ("", &[2.5][..]),
+        ("--scale 0.1", &[0.25]),
+        ("--rate 0.5msg/s,90msg/min", &[0.5, 1.5]),
+        ("--rate ramp:0.5msg/s..1.5msg/s:3", &[0.5, 1.0, 1.5]),
+    ] {
+        let plan = plan_with(&[("", &text)], flags).unwrap();
+        let expected = expected
+            .iter()
+            .copied()
+            .map(crate::input::quantity::Rate::Records);
+        assert_eq!(plan.offer.rates(), Vec::from_iter(expected), "{flags}");
+    }
 }

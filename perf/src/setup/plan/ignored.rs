@@ -66,7 +66,8 @@ impl LoadPlan {
     }
 
     pub fn ignored_lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let warnings = self.warnings.iter();
+        let mut lines = Vec::from_iter(warnings.map(|line| format!("warning: {line}")));
         for file in &self.ignored {
             for (opening, names) in [
                 ("warning: corelog-perf does not apply", &file.not_applied),

@@ -12,6 +12,7 @@ use super::{IgnoredSettings, KeyPlan, LoadPlan, PlanError, ReplayPlan};
 use crate::input::bootstrap;
 use crate::input::quantity::Bytes;
 use crate::input::replay_from::ReplayFrom;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::fetch::FetchLimits;
 use crate::kafka::compression::Compression;
 use crate::load::keys::{KEY_COUNT_DEFAULT, KEY_COUNT_MAX, KeyDistributor, ZIPF_EXPONENT_DEFAULT};
@@ -36,7 +37,7 @@ const REQUEST_TIMEOUT_MS_MAX: u64 = i32::MAX as u64;
 const BATCH_BYTES_MAX: u64 = 100 * 1024 * 1024;
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Kafka's default `max.message.bytes`.
-const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
+pub(super) const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
 /// An upper bound on the overhead of a batch with a single record, including the compression codec's framing.
 const BATCH_FRAMING_BYTES: u64 = 64 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -98,6 +99,7 @@ impl RunArgs {
             ),
             ignored("the workload file", load.not_applied, load.without_effect),
         ];
+        plan.warnings = load.warnings;
         plan.command_properties = config.supported;
         Ok(plan)
     }
@@ -219,6 +221,7 @@ impl RunArgs {
                 .map(|path| driver.name.unwrap_or_else(|| path.display().to_string())),
             command_properties: BTreeMap::new(),
             ignored: Vec::new(),
+            warnings: Vec::new(),
             bootstrap: bootstrap::with_ports(
                 &self
                     .bootstrap
@@ -228,6 +231,7 @@ impl RunArgs {
                     .unwrap_or_else(bootstrap::unnamed),
             ),
             replication: self.replication.or(driver.replication_factor).unwrap_or(1),
+            topic_prefix: driver.topic_prefix.unwrap_or_default() + "corelog-perf-",
             topic_settings: topic_settings.into_iter().collect(),
             offer: match producers {
                 0 => Offer::Rates(Vec::new()),
@@ -259,6 +263,7 @@ impl RunArgs {
                 _ => self.backlog_plan(load.backlog)?,
             },
             replay: self.replay_plan()?,
+            client_id: clients.producer.client_id.unwrap_or(ClientId::OWN),
             acks,
             linger: self
                 .linger_ms
@@ -442,6 +447,7 @@ impl RunArgs {
         let bytes_min = driver.fetch_bytes_min.unwrap_or(1);
         let wait_ms = driver.fetch_wait_ms_max.unwrap_or(defaults.fetch_wait_ms);
         Ok(FetchLimits {
+            client_id: driver.client_id.unwrap_or(ClientId::OWN),
             response_bytes_max: within("fetch size", fetch_bytes, FETCH_BYTES_MAX)? as i32,
             partition_bytes_max: within("partition fetch size", partition_bytes, FETCH_BYTES_MAX)?
                 as i32,

@@ -26,6 +26,7 @@ use std::time::Duration;
 use corelog_client::security::Security;
 
 use crate::input::replay_from::ReplayFrom;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::fetch::FetchLimits;
 use crate::kafka::compression::Compression;
 use crate::load::consumer::group::GroupSettings;
@@ -57,9 +58,13 @@ pub struct LoadPlan {
     /// The properties from `--command-config` and `--command-property` that the load applies. They contain no secrets.
     pub command_properties: BTreeMap<String, String>,
     pub ignored: Vec<IgnoredSettings>,
+    /// How the run differs from its load file.
+    pub warnings: Vec<String>,
     pub bootstrap: String,
     pub security: Security,
     pub replication: u16,
+    /// The start of the names of temporary topics.
+    pub topic_prefix: String,
     pub topic_settings: Vec<(String, String)>,
     pub warmup: Duration,
     pub duration: Duration,
@@ -84,6 +89,8 @@ pub struct LoadPlan {
     pub has_commit_linger: bool,
     pub backlog: Option<Backlog>,
     pub replay: Option<ReplayPlan>,
+    /// The producers' id. `fetch` has that of the consumers.
+    pub client_id: ClientId,
     pub acks: Acks,
     pub linger: Duration,
     pub in_flight_max: usize,
@@ -142,6 +149,7 @@ impl LoadPlan {
             ("enable.idempotence", self.idempotence.to_string()),
             ("compression.type", self.compression.name().to_owned()),
         ]);
+        settings.extend(named_client_id(self.client_id));
         if let Some(plan) = self.transactions {
             let limits = [
                 ("transaction.records", plan.records_max.map(u128::from)),
@@ -185,6 +193,7 @@ impl LoadPlan {
             ("fetch.min.bytes", fetch.response_bytes_min.to_string()),
             ("fetch.max.wait.ms", fetch.wait_ms_max.to_string()),
         ]);
+        settings.extend(named_client_id(fetch.client_id));
         if let Some(timeout) = fetch.request_timeout {
             settings.extend(named([(
                 "request.timeout.ms",
@@ -207,6 +216,10 @@ impl LoadPlan {
         }
         settings
     }
+}
+
+fn named_client_id(id: ClientId) -> Option<(String, String)> {
+    (id != ClientId::OWN).then(|| ("client.id".to_owned(), id.name().to_owned()))
 }
 
 fn named<const N: usize>(settings: [(&str, String); N]) -> BTreeMap<String, String> {

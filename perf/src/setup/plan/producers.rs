@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::LoadPlan;
+use super::merge::TOPIC_MESSAGE_BYTES_DEFAULT;
 use crate::input::quantity::Rate;
+use crate::kafka::compression::Compression;
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::{PayloadError, PayloadPool};
 use crate::load::producer::batch::ProducerIdentity;
@@ -14,7 +16,45 @@ use crate::load::schedule::Schedule;
 use crate::load::size_mix::SizeMix;
 use crate::load::thread_group::{ProducerOrder, ProducerSettings};
 
+/// The share of a topic's limit that a compressed batch aims at, because its size is an estimate.
+const COMPRESSED_SHARE_OF_LIMIT: f64 = 0.9;
+
 impl LoadPlan {
+    /// Lowers each part's batch size to its topics' `max.message.bytes`, as given in `described`.
+    /// The Java producer gets there by splitting rejected batches. Returns a note if any changed.
+    pub fn limit_batches(&mut self, described: &[Option<usize>]) -> Option<String> {
+        if !self.classes.is_empty() {
+            let classes = self.classes.iter_mut().zip(described.chunks(1));
+            let notes = classes.filter_map(|(class, limit)| class.limit_batches(limit));
+            let note = notes.last();
+            let largest = self.classes.iter().map(|class| class.batch_bytes_max).max();
+            self.batch_bytes_max = self.batch_bytes_max.min(largest?);
+            return note;
+        }
+        let mut configs = self.topic_settings.iter();
+        let requested = configs.find(|(name, _)| name == "max.message.bytes");
+        let limit_bytes = described[0]
+            .or_else(|| requested?.1.parse().ok())
+            .unwrap_or(TOPIC_MESSAGE_BYTES_DEFAULT as usize);
+        let asked_bytes = self.batch_bytes_max;
+        if asked_bytes <= limit_bytes || self.only_reads() {
+            return None;
+        }
+        self.batch_bytes_max = match self.compression {
+            Compression::None => limit_bytes,
+            _ => (limit_bytes as f64 * COMPRESSED_SHARE_OF_LIMIT) as usize,
+        };
+        Some(format!(
+            "note: batch.size is {asked_bytes}, but the topic's max.message.bytes is {limit_bytes}, so batches hold at most {} bytes",
+            self.batch_bytes_max
+        ))
+    }
+
+    /// One pool for each part.
+    pub fn open_all_payloads(&self) -> Result<Vec<PayloadPool>, PayloadError> {
+        self.parts().iter().map(Self::open_payloads).collect()
+    }
+
     /// Reads or generates the payloads of this part.
     pub fn open_payloads(&self) -> Result<PayloadPool, PayloadError> {
         let mut pool = PayloadPool::open(&self.payload, self.largest_message_bytes(), &|ratio| {
@@ -53,7 +93,7 @@ impl LoadPlan {
     fn records_per_s(&self, rate: Rate) -> Option<f64> {
         match rate {
             Rate::Max => None,
-            Rate::Records(count) => Some(count as f64),
+            Rate::Records(per_s) => Some(per_s),
             Rate::Bytes(bytes) => Some(bytes as f64 / self.mean_message_bytes()),
             Rate::PercentOfMax(_) => unreachable!("a share of the max has become a rate"),
         }
@@ -79,6 +119,7 @@ impl LoadPlan {
                 }
             }
             ProducerSettings {
+                client_id: part.client_id,
                 acks: part.acks,
                 retry: part.retry,
                 transactions,

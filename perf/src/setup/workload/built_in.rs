@@ -63,7 +63,7 @@ const fn topics(
 
 /// A rate in thousands of messages per second.
 const fn k(thousands: u64) -> Rate {
-    Rate::Records(thousands * 1000)
+    Rate::Records((thousands * 1000) as f64)
 }
 
 #[rustfmt::skip]
@@ -119,6 +119,7 @@ impl BuiltIn {
             size_mix: None,
             not_applied: Vec::new(),
             without_effect: Vec::new(),
+            warnings: Vec::new(),
             payload: Payload::default(),
             key_distributor: KeyDistributor::NoKey,
             producers_per_topic: self.producers_per_topic,

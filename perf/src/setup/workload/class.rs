@@ -1,8 +1,8 @@
-//! `classes`: the parts of a workload whose topics differ, as `corelog-perf capture` writes them.
+//! `classes`: the parts of a workload whose topics differ. A load file becomes classes too.
 
 use std::collections::BTreeMap;
 
-use super::keys::{Keys, NUMBER_MAX};
+use super::keys::Keys;
 use crate::input::settings_file::{Count, FileError, Number, PropertyBlock};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -45,15 +45,7 @@ impl Class {
         let records_per_s = match (keys.producers_per_topic, keys.producer_rate) {
             (Some(Count(0)), _) => 0.0,
             (_, None) => return Err(missing("producerRate")),
-            (_, Some(Number(rate))) if rate <= NUMBER_MAX as f64 => rate,
-            (_, Some(Number(rate))) => {
-                return Err(FileError::Value {
-                    file: file.to_owned(),
-                    key: "producerRate".to_owned(),
-                    expected: "from 0 to 10^12",
-                    got: rate.to_string(),
-                });
-            }
+            (_, Some(Number(rate))) => rate,
         };
         let properties =
             |block: &Option<PropertyBlock>| block.as_ref().map_or_default(|block| block.0.clone());

@@ -10,6 +10,7 @@ use crate::input::quantity::Rate;
 use crate::input::settings_file::{self, Count, FileError, Number};
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::Payload;
+use crate::setup::load_file::LoadFile;
 
 /// The OpenMessaging Benchmark's default warm-up.
 const WARMUP_DEFAULT: Duration = Duration::from_secs(60);
@@ -21,6 +22,9 @@ impl Workload {
 
     fn parse(path: &Path, text: &str) -> Result<Self, FileError> {
         let file = &path.display().to_string();
+        if let Some(load) = LoadFile::parse(file, text)? {
+            return Self::of_load_file(path, &load);
+        }
         let keys: Keys = settings_file::parse(file, text)?;
         if keys.classes.is_some() {
             return Self::of_classes(file, settings_file::parse(file, text)?, path);
@@ -29,7 +33,7 @@ impl Workload {
         Self::of(file, &keys, path)
     }
 
-    fn of_classes(file: &str, outer: OuterKeys, path: &Path) -> Result<Self, FileError> {
+    pub(super) fn of_classes(file: &str, outer: OuterKeys, path: &Path) -> Result<Self, FileError> {
         let (mut classes, mut bytes_per_s) = (Vec::new(), 0.0);
         for (number, mut keys) in (1..).zip(outer.classes) {
             let entry = &format!("{file}: classes, entry {number}");
@@ -129,6 +133,7 @@ impl Workload {
         Ok(Self {
             not_applied,
             without_effect: Vec::from_iter(sample_rate),
+            warnings: Vec::new(),
             name: keys.name.clone().unwrap_or_else(|| stem.into_owned()),
             topics: needed("topics", keys.topics)?,
             partitions_per_topic: needed("partitionsPerTopic", keys.partitions_per_topic)?,
@@ -145,24 +150,16 @@ impl Workload {
             subscriptions_per_topic: needed("subscriptionsPerTopic", keys.subscriptions_per_topic)?,
             consumer_per_subscription: keys.consumer_per_subscription.map_or(1, |count| count.0),
             in_groups: true,
-            producer_rate: producer_rate(file, keys)?,
+            producer_rate: keys
+                .producer_rate
+                .filter(|rate| rate.0 > 0.0)
+                .map(|rate| Rate::records(rate.0)),
             warmup: Some(keys.warmup_duration_minutes.map_or(WARMUP_DEFAULT, minutes)),
             test_duration: keys.test_duration_minutes.map(minutes),
             backlog,
             batch_bytes: None,
         })
     }
-}
-
-fn producer_rate(file: &str, keys: &Keys) -> Result<Option<Rate>, FileError> {
-    let rate = keys.producer_rate.unwrap_or(Number(0.0));
-    let records = rate.whole().ok_or_else(|| FileError::Value {
-        file: file.to_owned(),
-        key: "producerRate".to_owned(),
-        expected: "a whole number",
-        got: rate.0.to_string(),
-    })?;
-    Ok((records > 0).then_some(Rate::Records(u64::from(records))))
 }
 
 /// The consumer backlog to build. In `consumerBacklogSizeGB`, a GB is 2^30 bytes, and the size is summed over all subscriptions.
@@ -260,7 +257,7 @@ mod tests {
             (4, 4)
         );
         assert!(load.in_groups);
-        assert_eq!(load.producer_rate, Some(Rate::Records(200_000)));
+        assert_eq!(load.producer_rate, Some(Rate::Records(200_000.0)));
         assert_eq!(load.test_duration, Some(Duration::from_secs(300)));
         assert_eq!(load.warmup, Some(Duration::from_secs(60)));
     }

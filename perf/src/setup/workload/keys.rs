@@ -9,7 +9,7 @@ use crate::input::settings_file::{Count, FileError, Number, PropertyBlock, Switc
 pub const NUMBER_MAX: u64 = 1_000_000_000_000;
 
 /// The keys of a file, or of one of its classes.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Keys {
     pub name: Option<String>,
@@ -25,7 +25,7 @@ pub struct Keys {
     pub producers_per_topic: Option<Count>,
     pub subscriptions_per_topic: Option<Count>,
     pub consumer_per_subscription: Option<Count>,
-    pub producer_rate: Option<Number>,
+    pub producer_rate: Option<Number<0, NUMBER_MAX>>,
     pub compression_ratio: Option<Number>,
 
     pub classes: Option<IgnoredAny>,

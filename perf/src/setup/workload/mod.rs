@@ -7,10 +7,14 @@ mod built_in;
 mod class;
 mod file;
 mod keys;
+mod merged_topics;
+mod of_load_file;
+mod replay;
 mod size_distribution;
 
 pub use built_in::{BUILT_IN, DEFAULT};
 pub use class::Class;
+pub use replay::Replay;
 
 use std::path::Path;
 use std::time::Duration;
@@ -67,6 +71,8 @@ pub struct Workload {
     pub not_applied: Vec<String>,
     /// Keys of the file that cannot change what is measured.
     pub without_effect: Vec<String>,
+    /// How the run differs from its load file.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,5 +1,6 @@
 //! The requests that a benchmark sends before and after the load: for topics, leaders, offsets, configs and producer ids.
 
+use crate::kafka::compression::Compression;
 use crate::plural::counted;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::connection::Connection;
 use super::coordinator::find_coordinator;
 use super::error::{ClientError, ErrorCode};
+use super::fetch::{FETCH_VERSION, FETCH_VERSION_MIN, ZSTD_VERSION};
 use super::offsets::{OffsetAt, list_offsets};
 
 /// How long to wait until all partitions of a new topic have working leaders.
@@ -97,6 +99,7 @@ impl Topic {
 /// Config values by name, as the broker reports them.
 pub type Settings = BTreeMap<String, Option<String>>;
 
+#[derive(Clone)]
 pub struct Cluster {
     bootstrap: String,
     /// The addresses of the other brokers, used when `bootstrap` is unreachable.
@@ -159,6 +162,18 @@ impl Cluster {
                 )
             })
             .collect())
+    }
+
+    /// Fails unless the cluster has a Fetch version that returns batches with this codec.
+    pub fn check_fetch_version(&self, codec: Compression) -> Result<(), ClientError> {
+        let version_min = match codec {
+            Compression::Zstd => ZSTD_VERSION,
+            _ => FETCH_VERSION_MIN,
+        };
+        let connection = self.open()?;
+        let (versions, address) = (connection.versions(), connection.address());
+        let chosen = versions.choose(address, ApiKey::Fetch, version_min, FETCH_VERSION);
+        chosen.map(drop)
     }
 
     /// Creates the topic. Returns false if it already exists.
@@ -321,6 +336,19 @@ impl Cluster {
             topic: name.to_owned(),
             reason: "does not exist, or has a partition without a leader".to_owned(),
         })
+    }
+
+    /// Calls `ask` with an existing topic, once all its partitions have leaders that know their role.
+    pub fn once_ready<T>(
+        &self,
+        name: &str,
+        ask: impl Fn(&Topic) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let deadline = Instant::now() + READY_TIMEOUT;
+        while topic_now(&mut self.open()?, name)?.is_none() && Instant::now() < deadline {
+            sleep(READY_POLL_INTERVAL);
+        }
+        until_ready(0, || ask(&self.existing_topic(name)?))
     }
 
     /// The high watermark of each partition of the topic.

@@ -12,18 +12,19 @@ use kafka_protocol::protocol::Request;
 
 pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size, is_throttled};
 
+use super::client_id::ClientId;
 use super::error::ClientError;
 use super::named_cluster;
 use crate::input::withheld_login;
 
-pub const CLIENT_ID: &str = "corelog-perf";
-
-const OPTIONS: ClientOptions = ClientOptions {
-    client_id: CLIENT_ID,
-    connect_timeout: Duration::from_secs(5),
-    greeting_timeout: Duration::from_secs(4),
-    response_timeout: Duration::from_secs(30),
-};
+fn options(client_id: ClientId) -> ClientOptions {
+    ClientOptions {
+        client_id: client_id.name(),
+        connect_timeout: Duration::from_secs(5),
+        greeting_timeout: Duration::from_secs(4),
+        response_timeout: Duration::from_secs(30),
+    }
+}
 
 /// The TLS and SASL settings of all connections of this process, which measures one cluster at a time. They are global to keep credentials
 /// out of the load plans, which are sent to workers (load generators on other machines) and written to reports.
@@ -61,14 +62,19 @@ pub struct Connection(connection::Connection);
 impl Connection {
     /// Connects and fetches the broker's API versions.
     pub fn open(address: &str) -> Result<Self, ClientError> {
-        connection::Connection::open_secured(address, &OPTIONS, &Self::login_for(address)?)
-            .map(Self)
+        Self::open_as(address, ClientId::OWN)
     }
 
-    /// Like `open`, but fails at once if the broker throttles logins.
-    pub fn open_without_backoff(address: &str) -> Result<Self, ClientError> {
-        connection::Connection::open_without_backoff(address, &OPTIONS, &Self::login_for(address)?)
-            .map(Self)
+    /// Like `open`, for a producer or a consumer of the load.
+    pub fn open_as(address: &str, client_id: ClientId) -> Result<Self, ClientError> {
+        let login = Self::login_for(address)?;
+        connection::Connection::open_secured(address, &options(client_id), &login).map(Self)
+    }
+
+    /// Like `open_as`, but fails at once if the broker throttles logins.
+    pub fn open_without_backoff(address: &str, client_id: ClientId) -> Result<Self, ClientError> {
+        let login = Self::login_for(address)?;
+        connection::Connection::open_without_backoff(address, &options(client_id), &login).map(Self)
     }
 
     fn login_for(address: &str) -> Result<Security, ClientError> {
@@ -147,7 +153,8 @@ impl Connection {
         code: i16,
         message: Option<&str>,
     ) -> Result<(), ClientError> {
-        self.0.refuse_error(api, CLIENT_ID, code, message)
+        self.0
+            .refuse_error(api, ClientId::OWN.name(), code, message)
     }
 
     pub fn protocol(&self, reason: String) -> ClientError {

@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::client_id::ClientId;
 use super::cluster::BrokerAddress;
 use super::connection::{Connection, Traffic};
 use super::error::{ClientError, ErrorCode};
@@ -150,10 +151,10 @@ pub fn committed_offsets(
 
 impl Coordinator {
     /// Finds the group's coordinator through `bootstrap` and connects to it.
-    pub fn open(bootstrap: &str, group: &str) -> Result<Self, ClientError> {
+    pub fn open(bootstrap: &str, group: &str, client_id: ClientId) -> Result<Self, ClientError> {
         let address = find_coordinator(&mut Connection::open(bootstrap)?, group)?;
         Ok(Self {
-            connection: Connection::open(&address.0)?,
+            connection: Connection::open_as(&address.0, client_id)?,
             group: group.to_owned(),
         })
     }

@@ -6,18 +6,25 @@ use kafka_protocol::protocol::StrBytes;
 
 use serde::{Deserialize, Serialize};
 
+use super::client_id::ClientId;
 use super::error::ErrorCode;
 use super::wire::{Cursor, Truncated};
 
 /// The last Fetch version that followers reject. From version 11 (KIP-392), a follower serves consumers too. A consumer that sends no leader
 /// epoch would then keep fetching from a former leader, and the consumer load would not move with the leadership.
 pub const FETCH_VERSION: i16 = 10;
-/// For brokers before Kafka 2.1. Its response has the same fields.
-pub const FETCH_VERSION_MIN: i16 = 7;
+/// The first version that returns record batches of format 2.
+pub const FETCH_VERSION_MIN: i16 = 4;
+const LOG_START_VERSION: i16 = 5;
+/// The first version with fetch sessions, and with a top-level error.
+pub const SESSION_VERSION: i16 = 7;
+/// A broker refuses to return zstd batches in an earlier version.
+pub const ZSTD_VERSION: i16 = 10;
 
 /// A consumer's fetch configs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct FetchLimits {
+    pub client_id: ClientId,
     /// `fetch.max.bytes`.
     pub response_bytes_max: i32,
     pub partition_bytes_max: i32,
@@ -28,6 +35,16 @@ pub struct FetchLimits {
     /// How long a response may take. None: the default of the connection.
     pub request_timeout: Option<std::time::Duration>,
     pub is_read_committed: bool,
+}
+
+impl FetchLimits {
+    /// The same configs for a reader that is not part of the load, and must not use its quota.
+    pub fn of_audit(self) -> Self {
+        Self {
+            client_id: ClientId::OWN,
+            ..self
+        }
+    }
 }
 
 /// Builds a request for the `(partition, offset)` pairs, without a fetch session.
@@ -65,19 +82,23 @@ pub struct FetchedPartition<'a> {
     pub records: &'a [u8],
 }
 
-/// Parses a Fetch response of version `FETCH_VERSION` for one topic. Returns the response's top-level error, if any.
+/// Parses a Fetch response for one topic. Returns its top-level error, if any, and its session id.
 pub fn partitions<'a>(
     frame: &'a [u8],
+    version: i16,
     correlation_id: i32,
     mut each: impl FnMut(FetchedPartition<'a>),
-) -> Result<ErrorCode, Truncated> {
+) -> Result<(ErrorCode, i32), Truncated> {
     let mut cursor = Cursor::new(frame);
     if cursor.i32()? != correlation_id {
         return Err(Truncated);
     }
     cursor.i32()?; // throttle time
-    let error = ErrorCode(cursor.i16()?);
-    cursor.i32()?; // session
+    let outcome = if version >= SESSION_VERSION {
+        (ErrorCode(cursor.i16()?), cursor.i32()?)
+    } else {
+        (ErrorCode::NONE, 0)
+    };
     for _topic in 0..cursor.i32()?.max(0) {
         cursor.short_bytes()?;
         for _partition in 0..cursor.i32()?.max(0) {
@@ -85,7 +106,9 @@ pub fn partitions<'a>(
             let error = ErrorCode(cursor.i16()?);
             let high_watermark = cursor.i64()?;
             cursor.i64()?; // last stable offset
-            cursor.i64()?; // log start offset
+            if version >= LOG_START_VERSION {
+                cursor.i64()?;
+            }
             let aborted_count = cursor.i32()?.max(0) as usize;
             each(FetchedPartition {
                 aborted: cursor.take(aborted_count * 16)?,
@@ -96,7 +119,7 @@ pub fn partitions<'a>(
             });
         }
     }
-    Ok(error)
+    Ok(outcome)
 }
 
 /// The `throttle_time_ms` of a Fetch response. 0 if the response is too short to have one.
@@ -104,13 +127,6 @@ pub(crate) fn throttle_ms(frame: &[u8]) -> u64 {
     let mut cursor = Cursor::new(frame);
     let after_correlation_id = cursor.i32().and_then(|_| cursor.i32());
     after_correlation_id.map_or(0, |throttle_ms| throttle_ms.max(0) as u64)
-}
-
-/// The session id of a Fetch response of version `FETCH_VERSION`.
-pub(crate) fn session_id(frame: &[u8]) -> Result<i32, Truncated> {
-    let mut cursor = Cursor::new(frame);
-    cursor.take(10)?; // correlation id, throttle time, error
-    cursor.i32()
 }
 
 #[cfg(test)]
@@ -124,7 +140,7 @@ mod tests {
 
     use super::*;
 
-    fn encoded() -> Vec<u8> {
+    fn encoded(version: i16) -> Vec<u8> {
         let partition = |index: i32, records: &'static [u8]| {
             PartitionData::default()
                 .with_partition_index(index)
@@ -148,41 +164,43 @@ mod tests {
             .encode(&mut frame, 0)
             .unwrap();
         FetchResponse::default()
-            .with_session_id(77)
+            .with_session_id(if version >= SESSION_VERSION { 77 } else { 0 })
             .with_responses(vec![topic])
-            .encode(&mut frame, FETCH_VERSION)
+            .encode(&mut frame, version)
             .unwrap();
         frame.to_vec()
     }
 
     #[test]
-    fn the_parser_reads_a_response_from_another_encoder() {
-        let frame = encoded();
-        let mut found = Vec::new();
-        let error = partitions(&frame, 9, |part| {
-            found.push((
-                part.partition,
-                part.error.0,
-                part.high_watermark,
-                part.records.to_vec(),
-            ))
-        });
-        assert_eq!(error, Ok(ErrorCode::NONE));
-        let expected = [
-            (0, 0, 100, b"zero".to_vec()),
-            (1, 0, 101, Vec::new()),
-            (2, 6, 102, b"two".to_vec()),
-        ];
-        assert_eq!(found, expected);
-        assert_eq!(session_id(&frame), Ok(77));
+    fn the_parser_reads_a_response_from_another_encoder_in_every_version() {
+        for version in FETCH_VERSION_MIN..=FETCH_VERSION {
+            let frame = encoded(version);
+            let mut found = Vec::new();
+            let outcome = partitions(&frame, version, 9, |part| {
+                found.push((
+                    part.partition,
+                    part.error.0,
+                    part.high_watermark,
+                    part.records.to_vec(),
+                ))
+            });
+            let session_id = if version >= SESSION_VERSION { 77 } else { 0 };
+            assert_eq!(outcome, Ok((ErrorCode::NONE, session_id)));
+            let expected = [
+                (0, 0, 100, b"zero".to_vec()),
+                (1, 0, 101, Vec::new()),
+                (2, 6, 102, b"two".to_vec()),
+            ];
+            assert_eq!(found, expected);
+        }
     }
 
     #[test]
     fn a_truncated_response_is_an_error_at_every_length() {
-        let frame = encoded();
+        let frame = encoded(FETCH_VERSION);
         for len in 0..frame.len() {
             assert_eq!(
-                partitions(&frame[..len], 9, |_| ()),
+                partitions(&frame[..len], FETCH_VERSION, 9, |_| ()),
                 Err(Truncated),
                 "cut at {len}"
             );

@@ -88,9 +88,11 @@ impl FetchSession {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::client::client_id::ClientId;
 
     const BOTH: [(i32, i64); 2] = [(3, 0), (1, 0)];
     const LIMITS: FetchLimits = FetchLimits {
+        client_id: ClientId::OWN,
         response_bytes_max: 1,
         partition_bytes_max: 1,
         response_bytes_min: 1,

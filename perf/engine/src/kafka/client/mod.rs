@@ -5,6 +5,7 @@
 //! Kafka 1.1. Only zstd, `transaction.version` 2 (KIP-890), the consumer group protocol (KIP-848) and ElectLeaders need a later broker.
 
 pub mod batches;
+pub mod client_id;
 pub mod cluster;
 pub mod connection;
 pub mod coordinator;

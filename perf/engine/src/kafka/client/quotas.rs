@@ -6,8 +6,9 @@ use corelog_client::security::Security;
 use kafka_protocol::messages::describe_client_quotas_response::EntryData;
 use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest};
 
+use super::client_id::ClientId;
 use super::cluster::Cluster;
-use super::connection::{CLIENT_ID, security};
+use super::connection::security;
 use super::error::ClientError;
 
 /// Each broker enforces these rates by itself. None means that no quota applies.
@@ -29,12 +30,21 @@ enum Match {
 impl Cluster {
     /// None if the quotas depend on a user name that only the broker knows, as with a token or a
     /// client certificate.
-    pub fn quotas(&self) -> Result<Option<Quotas>, ClientError> {
+    pub fn quotas(
+        &self,
+        producer: ClientId,
+        consumer: ClientId,
+    ) -> Result<Option<Quotas>, ClientError> {
         let mut connection = self.open()?;
         let response = connection.call(&DescribeClientQuotasRequest::default(), 0, 1)?;
         connection.refuse_error(ApiKey::DescribeClientQuotas, response.error_code, None)?;
         let entries = response.entries.unwrap_or_default();
-        Ok(select(&entries, user(&security()).as_deref()))
+        Ok(select(
+            &entries,
+            user(&security()).as_deref(),
+            producer,
+            consumer,
+        ))
     }
 }
 
@@ -49,25 +59,31 @@ fn user(security: &Security) -> Option<String> {
 }
 
 /// Applies Kafka's precedence: the best match of the user decides, and then that of the client id.
-fn select(entries: &[EntryData], user: Option<&str>) -> Option<Quotas> {
+fn select(
+    entries: &[EntryData],
+    user: Option<&str>,
+    producer: ClientId,
+    consumer: ClientId,
+) -> Option<Quotas> {
     let names_a_user = |entry: &EntryData| matched(entry, "user", None).is_none();
     if user.is_none() && entries.iter().any(names_a_user) {
         return None;
     }
-    let quota = |key: &str| {
+    let quota = |key: &str, client_id: ClientId| {
         let candidates = entries.iter().filter_map(|entry| {
             let value = entry.values.iter().find(|value| &*value.key == key)?;
             let of_user = matched(entry, "user", user)?;
-            let of_client = matched(entry, "client-id", Some(CLIENT_ID))?;
+            let of_client = matched(entry, "client-id", Some(client_id.name()))?;
             Some(((of_user, of_client), value.value))
         });
         let best = candidates.min_by(|one, other| one.0.cmp(&other.0));
         best.map(|(_, value)| value)
     };
     Some(Quotas {
-        produce_bytes_per_s: quota("producer_byte_rate"),
-        fetch_bytes_per_s: quota("consumer_byte_rate"),
-        request_percentage: quota("request_percentage"),
+        produce_bytes_per_s: quota("producer_byte_rate", producer),
+        fetch_bytes_per_s: quota("consumer_byte_rate", consumer),
+        request_percentage: quota("request_percentage", producer)
+            .or_else(|| quota("request_percentage", consumer)),
     })
 }
 

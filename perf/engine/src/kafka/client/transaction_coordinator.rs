@@ -11,8 +11,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 
+use super::client_id::ClientId;
 use super::cluster::BrokerAddress;
-use super::connection::{CLIENT_ID, Connection};
+use super::connection::Connection;
 use super::coordinator::{KEY_TYPE_TRANSACTION, find_coordinator_of};
 use super::error::ClientError;
 
@@ -34,7 +35,11 @@ pub struct TransactionCoordinator {
 
 impl TransactionCoordinator {
     /// Asks one broker after another for the coordinator.
-    pub fn find(brokers: &[BrokerAddress], id: &str) -> Result<Self, ClientError> {
+    pub fn find(
+        brokers: &[BrokerAddress],
+        id: &str,
+        client_id: ClientId,
+    ) -> Result<Self, ClientError> {
         let ask = |broker: &BrokerAddress| {
             find_coordinator_of(&mut Connection::open(&broker.0)?, KEY_TYPE_TRANSACTION, id)
         };
@@ -43,7 +48,7 @@ impl TransactionCoordinator {
             .iter()
             .fold(ask(first), |found, other| found.or_else(|_| ask(other)))?;
         Ok(Self {
-            connection: Connection::open(&found.0)?,
+            connection: Connection::open_as(&found.0, client_id)?,
             id: TransactionalId(StrBytes::from_string(id.to_owned())),
         })
     }
@@ -55,7 +60,7 @@ impl TransactionCoordinator {
             return Ok(Flow::Classic);
         }
         let request = ApiVersionsRequest::default()
-            .with_client_software_name(StrBytes::from_static_str(CLIENT_ID))
+            .with_client_software_name(StrBytes::from_static_str(ClientId::OWN.name()))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
         let features = self
             .call(ApiKey::ApiVersions, &request, 3)?

@@ -4,6 +4,7 @@
 //! Each consumer owns its connections and positions, and does not know how the load was produced. A consumer has one thread for each broker
 //! that leads some of its partitions. A group member has one more thread for its requests to the coordinator.
 
+pub mod foreign;
 pub mod group;
 mod isolation;
 mod passes;
@@ -66,6 +67,7 @@ pub fn plans(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::client::client_id::ClientId;
     use crate::kafka::client::cluster::BrokerAddress;
 
     #[test]
@@ -83,6 +85,7 @@ mod tests {
             ],
         });
         let limits = FetchLimits {
+            client_id: ClientId::OWN,
             is_read_committed: false,
             response_bytes_max: 1,
             partition_bytes_max: 1,

@@ -12,7 +12,7 @@ use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::{Connection, Traffic};
 use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::kafka::client::fetch::{
-    FETCH_VERSION, FETCH_VERSION_MIN, FetchLimits, partitions, session_id, throttle_ms,
+    self, FETCH_VERSION, FETCH_VERSION_MIN, FetchLimits, SESSION_VERSION, partitions, throttle_ms,
 };
 use crate::kafka::client::fetch_session::FetchSession;
 use crate::kafka::client::offsets::{OffsetAt, list_offsets};
@@ -115,7 +115,7 @@ impl Drop for Reader {
 
 impl Reader {
     pub fn open(plan: ReadPlan) -> Result<Self, ClientError> {
-        let mut connection = Connection::open(&plan.leader.0)?;
+        let mut connection = Connection::open_as(&plan.leader.0, plan.limits.client_id)?;
         if let Some(timeout) = plan.limits.request_timeout {
             connection.set_response_timeout(timeout)?;
         }
@@ -238,9 +238,12 @@ impl Reader {
             .map(|position| (position.partition as i32, position.next_offset))
             .collect();
         if !wanted.is_empty() {
-            let request = self
-                .session
-                .request(&self.plan.topic, &wanted, &self.plan.limits);
+            let (topic, limits) = (&self.plan.topic, &self.plan.limits);
+            let request = if self.version >= SESSION_VERSION {
+                self.session.request(topic, &wanted, limits)
+            } else {
+                fetch::request(topic, &wanted, limits)
+            };
             self.asked = Some(self.connection.send(&request, self.version)?);
         }
         Ok(())
@@ -265,7 +268,7 @@ impl Reader {
         for (place, position) in positions.iter().enumerate() {
             places[position.partition] = Some(place);
         }
-        let error = partitions(answer, correlation_id, |part| {
+        let error = partitions(answer, self.version, correlation_id, |part| {
             let Some(&Some(place)) = places.get(part.partition as usize) else {
                 return;
             };
@@ -314,7 +317,7 @@ impl Reader {
                 ));
             }
         })
-        .and_then(|error| Ok(self.session.answered(error, session_id(answer)?)))
+        .map(|(error, session_id)| self.session.answered(error, session_id))
         .map_err(|error| self.connection.protocol(format!("Fetch: {error}")))?;
         // Move the partitions that got records to the end of the list, for fairness: a broker fills its response in request order.
         let mut is_served = is_served.into_iter();

@@ -8,7 +8,7 @@ use kafka_protocol::messages::ApiKey;
 
 use serde::{Deserialize, Serialize};
 
-use crate::kafka::client::connection::CLIENT_ID;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::wire::{Cursor, Truncated};
 
@@ -66,6 +66,7 @@ impl ProduceFrame {
     /// `timeout` is how long the broker may take to replicate the records.
     pub fn new(
         version: i16,
+        client_id: ClientId,
         transactional_id: Option<&str>,
         acks: Acks,
         timeout: Duration,
@@ -76,7 +77,7 @@ impl ProduceFrame {
         heads.extend((ApiKey::Produce as i16).to_be_bytes());
         heads.extend(version.to_be_bytes());
         heads.extend([0; 4]); // correlation id
-        put_short_string(&mut heads, CLIENT_ID);
+        put_short_string(&mut heads, client_id.name());
         let is_flexible = version >= PRODUCE_VERSION_V2;
         match transactional_id {
             Some(id) if is_flexible => {
@@ -342,6 +343,7 @@ mod tests {
         for version in PRODUCE_VERSION_MIN..=PRODUCE_VERSION_MAX {
             let mut frame = ProduceFrame::new(
                 version,
+                ClientId::OWN,
                 None,
                 Acks::All,
                 Duration::from_secs(30),

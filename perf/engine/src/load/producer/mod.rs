@@ -6,7 +6,7 @@
 
 mod accumulator;
 pub mod batch;
-mod batch_limit;
+pub mod batch_limit;
 mod encoder;
 pub mod file_fit;
 mod file_records;
@@ -57,6 +57,7 @@ use self::retry::REQUEST_TIMEOUT_DEFAULT;
 use self::routes::Routes;
 use self::span::BatchSpan;
 use self::transactions::{TransactionResult, Transactions};
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::connection::{Connection, is_throttled};
 use crate::kafka::client::error::ClientError;
@@ -158,7 +159,7 @@ impl Producer {
                 .begin_epoch(ProducerIdentity { id, epoch }, &producer.outcomes.ledger);
         }
         for broker in 0..producer.routes.addresses().len() {
-            let link = producer.open_link(broker, Connection::open)?;
+            let link = producer.open_link(broker, Connection::open_as)?;
             producer.paths.push(Path::Up {
                 link,
                 free_since_ns: 0,
@@ -184,7 +185,7 @@ impl Producer {
     fn open_link(
         &self,
         broker: usize,
-        open: fn(&str) -> Result<Connection, ClientError>,
+        open: fn(&str, ClientId) -> Result<Connection, ClientError>,
     ) -> Result<Box<Link>, ClientError> {
         let transactions = self.transactions.as_ref();
         let (version_min, version_max) = match transactions.map(|transactions| transactions.flow) {
@@ -192,7 +193,7 @@ impl Producer {
             Some(Flow::Classic) | None => (PRODUCE_VERSION_MIN, PRODUCE_VERSION_MAX),
         };
         Link::new(
-            open(&self.routes.addresses()[broker].0)?,
+            open(&self.routes.addresses()[broker].0, self.plan.client_id)?,
             version_min,
             version_max,
             |version| {
@@ -204,6 +205,7 @@ impl Producer {
                     .unwrap_or(REQUEST_TIMEOUT_DEFAULT);
                 ProduceFrame::new(
                     version,
+                    self.plan.client_id,
                     transactions.map(Transactions::id),
                     self.plan.acks,
                     timeout,

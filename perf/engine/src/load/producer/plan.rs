@@ -16,6 +16,7 @@ use super::pattern::Pattern;
 use super::retry::RetryPolicy;
 use super::span::ValueSizes;
 use super::transactions::{TransactionPlan, TransactionResult};
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
 use crate::load::keys::Keys;
@@ -57,6 +58,7 @@ pub struct ProducerPlan {
     pub window: Window,
     /// The time until which the producer waits for outstanding responses after its schedule has ended.
     pub drain_until_ns: u64,
+    pub client_id: ClientId,
     pub acks: Acks,
     pub retry: RetryPolicy,
     pub transactions: Option<TransactionPlan>,

@@ -14,6 +14,7 @@ use super::batch::ProducerIdentity;
 use super::outcome::Fate;
 use super::span::BatchSpan;
 use super::{Next, Path, Producer, ProducerPlan};
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::kafka::client::failure::Failure;
@@ -99,6 +100,7 @@ struct Open {
 struct Contact {
     id: String,
     brokers: Vec<BrokerAddress>,
+    client_id: ClientId,
     coordinator: Option<TransactionCoordinator>,
     clock: Clock,
     live: Arc<Live>,
@@ -116,10 +118,10 @@ impl Contact {
         request: impl Fn(&mut TransactionCoordinator) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         loop {
-            let found = self
-                .coordinator
-                .take()
-                .map_or_else(|| TransactionCoordinator::find(&self.brokers, &self.id), Ok);
+            let found = self.coordinator.take().map_or_else(
+                || TransactionCoordinator::find(&self.brokers, &self.id, self.client_id),
+                Ok,
+            );
             let error = match found.and_then(|found| request(self.coordinator.insert(found))) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
@@ -163,6 +165,7 @@ impl Transactions {
         let mut contact = Contact {
             id: format!("corelog-perf-{:08x}-{}", producer.run.0, producer.number.0),
             brokers: Vec::from_iter(brokers),
+            client_id: producer.client_id,
             coordinator: None,
             clock,
             live,

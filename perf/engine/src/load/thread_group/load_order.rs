@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
 use crate::load::consumer::group::MemberPlan;
@@ -47,6 +48,7 @@ pub struct LoadOrder {
 /// What the producers of one class have in common.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ProducerSettings {
+    pub client_id: ClientId,
     pub acks: Acks,
     pub retry: RetryPolicy,
     pub transactions: Option<TransactionPlan>,

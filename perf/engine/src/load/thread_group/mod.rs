@@ -113,6 +113,7 @@ impl ThreadGroup {
                 schedule: producer.schedule,
                 window: order.window,
                 drain_until_ns: order.drain_until_ns,
+                client_id: settings.client_id,
                 acks: settings.acks,
                 retry: settings.retry,
                 transactions: settings.transactions,

@@ -12,6 +12,7 @@ mod cross_rack;
 mod disks;
 mod fan_out;
 mod load;
+mod load_files;
 mod lost_broker;
 mod machines;
 mod one_broker;

@@ -137,7 +137,9 @@ impl Member {
     /// Connects to the group's coordinator. Finds it through the bootstrap broker or, if that fails, through the other brokers.
     fn open_coordinator(&self) -> Result<Coordinator, ClientError> {
         let plan = &self.plan;
-        let open = |broker: &BrokerAddress| Coordinator::open(&broker.0, &plan.group);
+        let open = |broker: &BrokerAddress| {
+            Coordinator::open(&broker.0, &plan.group, plan.limits.client_id)
+        };
         open(&plan.bootstrap).or_else(|error| {
             let mut others = plan
                 .topic

@@ -1,6 +1,7 @@
 //! Tests the members of one group against a fake coordinator.
 
 use super::*;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::coordinator::delete_groups;
 use crate::kafka::client::fake_coordinator::FakeCoordinator;
 use crate::load::live::Live;
@@ -63,6 +64,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
         starts: vec![0; PARTITIONS],
         bootstrap: address.clone(),
         limits: FetchLimits {
+            client_id: ClientId::OWN,
             is_read_committed: false,
             response_bytes_max: 1 << 20,
             partition_bytes_max: 1 << 20,

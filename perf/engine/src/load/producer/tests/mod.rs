@@ -12,6 +12,7 @@ use super::frame::Acks;
 use super::retry::Retries;
 use super::{Producer, ProducerPlan, ProducerResult, Window};
 use crate::kafka::client::batches::whole_batches;
+use crate::kafka::client::client_id::ClientId;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::fake_broker::{FakeBroker, Reaction};
 use crate::kafka::compression::Compression;
@@ -74,6 +75,7 @@ fn plan(address: &str) -> ProducerPlan {
         in_flight_max: 1,
         message_bytes: 100,
         size_mix: None,
+        client_id: ClientId::OWN,
         batch_bytes_max: 100_000,
         request_bytes_max: 1_000_000,
         keys: None,

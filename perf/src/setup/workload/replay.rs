@@ -1,12 +1,13 @@
-//! Writes the workload that replays a capture.
+//! The classes that replay measured topics.
 
 use std::collections::BTreeMap;
 
 use corelog_perf_engine::capture::Capture;
 use corelog_sizing::notation::number;
-use serde_json::{Value, json};
 
-use super::classes::{self, Class};
+use super::keys::Keys;
+use super::merged_topics::{self, Class};
+use crate::input::settings_file::{Count, Number, PropertyBlock};
 use crate::kafka::compression::Compression;
 use crate::load::keys::{
     KEY_BYTES, KEY_COUNT_DEFAULT, KeyDistributor, KeyPlan, ZIPF_EXPONENT_DEFAULT,
@@ -15,14 +16,10 @@ use crate::load::producer::text_tuning::BatchModel;
 use crate::load::record::STAMP_BYTES;
 use crate::load::size_mix::{SizeMix, WeightedSize};
 use crate::output::plural::counted;
+use crate::setup::load_file::LoadTopic;
 
-const HEAD: &str = "# Written by corelog-perf capture. A replay creates its own topics, so run it on a test cluster:\n\
-    #   corelog-perf run workload.yaml --bootstrap TEST:PORT [--scale 2]\n\
-    name: replay\nwarmupDurationMinutes: 0.1\ntestDurationMinutes: 1\nclasses:\n";
 /// Each client is a thread, so a class has at most this many producers, and as many consumers.
 const CLIENTS_MAX: f64 = 64.0;
-/// The payload that one client is expected to handle.
-const CLIENT_BYTES_PER_S: f64 = 25e6;
 const MARKER_BYTES: f64 = 78.0;
 const RECORD_FRAMING_BYTES: f64 = 7.0;
 /// Stays below the default of `max.message.bytes`.
@@ -33,34 +30,21 @@ const TRANSACTION_S_MAX: f64 = 60.0;
 /// A difference between the replay and the capture is reported from this factor on.
 const NOTABLE_FACTOR: f64 = 1.05;
 
-pub struct WorkloadFile {
-    pub text: String,
+#[derive(Default)]
+pub struct Replay {
+    pub(super) classes: Vec<Keys>,
     /// How the replay differs from the capture.
     pub warnings: Vec<String>,
 }
 
-pub fn of(capture: &Capture) -> WorkloadFile {
-    let mut file = WorkloadFile {
-        text: HEAD.to_owned(),
-        warnings: Vec::new(),
-    };
-    for class in classes::of(capture) {
-        file.add_class(&class);
-    }
-    file.add_idle(capture);
-    file
-}
-
-impl WorkloadFile {
-    /// JSON values are valid YAML, and keep a long list on one line.
-    fn add_entry(&mut self, entries: &[(&str, Value)]) {
-        for (index, (key, value)) in entries
-            .iter()
-            .enumerate()
-            .filter(|(_, entry)| !entry.1.is_null())
-        {
-            self.text += &format!("  {} {key}: {value}\n", if index == 0 { '-' } else { ' ' });
+impl Replay {
+    pub fn of(capture: &Capture) -> Self {
+        let mut replay = Self::default();
+        for class in merged_topics::of(capture) {
+            replay.add_class(&class);
         }
+        replay.add_idle(capture);
+        replay
     }
 
     fn add_class(&mut self, class: &Class) {
@@ -93,7 +77,7 @@ impl WorkloadFile {
         }
         let (records, clients_min) = (
             class.records / joined,
-            (class.payload_bytes / CLIENT_BYTES_PER_S).ceil().max(1.0),
+            LoadTopic::clients_for(class.payload_bytes),
         );
         let consumers = class
             .consumers
@@ -106,55 +90,47 @@ impl WorkloadFile {
             .max(clients_min)
             .min(CLIENTS_MAX);
         let per_transaction = records / class.commits_per_s().max(1.0 / TRANSACTION_S_MAX);
-        let sizes: BTreeMap<_, _> = sizes
+        let sizes = sizes
             .iter()
-            .map(|(bytes, weight)| (format!("{bytes}-{bytes}"), weight))
-            .collect();
+            .map(|(bytes, weight)| (format!("{bytes}-{bytes}"), Count(*weight)));
         let (producer_config, topic_config) = configs(class);
-        let mean = |count: f64| rounded(count.max(1.0));
-        self.add_entry(&[
-            ("name", json!(name)),
-            ("topics", json!(1)),
-            ("partitionsPerTopic", json!(class.partition_records.len())),
-            (
-                "replicationFactor",
-                json!((class.replicated_bytes / class.stored_bytes).round() as u16),
-            ),
-            ("producerRate", json!(rounded(records))),
-            ("messageSizeDistribution", json!(sizes)),
-            ("keyDistributor", json!(key_plan(class).distributor.name())),
-            ("compressionRatio", json!(ratio.map(rounded))),
-            ("recordsPerBatch", json!(mean(records / class.batches))),
-            ("batchesPerBurst", json!(mean(class.batches / class.bursts))),
-            (
-                "recordsPerTransaction",
-                json!(kind.is_transactional.then(|| mean(per_transaction))),
-            ),
-            ("producersPerTopic", json!(producers as u32)),
-            ("subscriptionsPerTopic", json!(subscriptions as u32)),
-            (
-                "consumerPerSubscription",
-                json!((consumers as usize).min(class.partition_records.len())),
-            ),
-            ("producerConfig", producer_config),
-            ("topicConfig", topic_config),
-            (
-                "partitionWeights",
+        let mean = |count: f64| Number(count.max(1.0));
+        let count = |count: f64| Some(Count(count as u32));
+        let partitions = class.partition_records.len() as f64;
+        self.classes.push(Keys {
+            name: Some(name),
+            topics: Some(Count(1)),
+            partitions_per_topic: count(partitions),
+            replication_factor: count((class.replicated_bytes / class.stored_bytes).round()),
+            producer_rate: Some(Number(records)),
+            message_size_distribution: Some(sizes.collect()),
+            key_distributor: Some(key_plan(class).distributor.name().to_owned()),
+            compression_ratio: ratio.map(Number),
+            records_per_batch: Some(mean(records / class.batches)),
+            batches_per_burst: Some(mean(class.batches / class.bursts)),
+            records_per_transaction: kind.is_transactional.then(|| mean(per_transaction)),
+            producers_per_topic: count(producers),
+            subscriptions_per_topic: count(subscriptions),
+            consumer_per_subscription: count(consumers.min(partitions)),
+            producer_config: Some(producer_config),
+            topic_config: Some(topic_config),
+            partition_weights: Some(
                 class
                     .partition_records
                     .iter()
                     .copied()
-                    .map(rounded)
+                    .map(Number)
                     .collect(),
             ),
-        ]);
+            ..Keys::default()
+        });
     }
 
     fn add_idle(&mut self, capture: &Capture) {
         let idle = capture
             .topics
             .values()
-            .filter(|topic| !classes::is_replayable(topic));
+            .filter(|topic| !merged_topics::is_replayable(topic));
         let partitions: u32 = idle.clone().map(|topic| topic.partitions).sum();
         let replicas: u32 = idle
             .clone()
@@ -170,36 +146,37 @@ impl WorkloadFile {
             ));
         }
         if let Some(replication_factor) = (replicas + partitions / 2).checked_div(partitions) {
-            self.add_entry(&[
-                ("name", json!("idle")),
-                ("topics", json!(1)),
-                ("partitionsPerTopic", json!(partitions)),
-                ("replicationFactor", json!(replication_factor)),
-                ("messageSize", json!(STAMP_BYTES)),
-                ("producersPerTopic", json!(0)),
-                ("subscriptionsPerTopic", json!(0)),
-            ]);
+            self.classes.push(Keys {
+                name: Some("idle".to_owned()),
+                topics: Some(Count(1)),
+                partitions_per_topic: Some(Count(partitions)),
+                replication_factor: Some(Count(replication_factor)),
+                message_size: Some(Count(STAMP_BYTES as u32)),
+                producers_per_topic: Some(Count(0)),
+                subscriptions_per_topic: Some(Count(0)),
+                ..Keys::default()
+            });
         }
     }
 }
 
 /// The configs of the producers and of the topic.
-fn configs(class: &Class) -> (Value, Value) {
+fn configs(class: &Class) -> (PropertyBlock, PropertyBlock) {
     let kind = class.kind;
     let batch_bytes = (2.0 * class.payload_bytes / class.batches).max(BATCH_BYTES_MAX);
-    let mut producer =
-        json!({"compression.type": kind.codec.name(), "batch.size": batch_bytes as u64});
+    let (mut producer, mut topic) = (PropertyBlock::default(), PropertyBlock::default());
+    producer.set("compression.type", kind.codec.name());
+    producer.set("batch.size", batch_bytes as u64);
     if !kind.is_idempotent && !kind.is_transactional {
         // These are librdkafka's defaults: no idempotence, and a request for each batch.
-        producer["enable.idempotence"] = json!(false);
-        producer["max.request.size"] = json!(1);
+        producer.set("enable.idempotence", false);
+        producer.set("max.request.size", 1);
     }
-    let mut topic = Value::Null;
     if kind.is_compacted && kind.is_keyed {
-        topic["cleanup.policy"] = json!("compact");
+        topic.set("cleanup.policy", "compact");
     }
     if kind.is_flushed {
-        topic["flush.messages"] = json!(1);
+        topic.set("flush.messages", 1);
     }
     if batch_bytes > BATCH_BYTES_MAX {
         let largest_bytes = class
@@ -207,7 +184,7 @@ fn configs(class: &Class) -> (Value, Value) {
             .values()
             .map(|(records, bytes)| bytes / records)
             .fold(0.0, f64::max);
-        topic["max.message.bytes"] = json!((batch_bytes + largest_bytes) as u64);
+        topic.set("max.message.bytes", (batch_bytes + largest_bytes) as u64);
     }
     (producer, topic)
 }
@@ -288,11 +265,4 @@ fn sizes(class: &Class, factor: f64, key_bytes: f64) -> BTreeMap<usize, u32> {
             (records / class.records * WEIGHT_SUM).round() as u32;
     }
     sizes
-}
-
-/// Keeps five significant digits.
-fn rounded(value: f64) -> f64 {
-    format!("{value:.4e}")
-        .parse()
-        .expect("a formatted number parses")
 }

@@ -18,7 +18,7 @@ use super::{reproduce, rerun, sizing};
 use crate::cli::{Cli, Command};
 
 const STORED_LOAD: &str =
-    "--ingest 200MB/s --retention 1d --disk-space 20TB --cores 16 --memory 64GB";
+    "--ingest 1GB/s --retention 1h --disk-space 20TB --cores 16 --memory 64GB";
 const REPRODUCE: &str = "2026-12-29-reproduce";
 const VERSUS: &str = "2026-12-30-versus-kafka-headline-cloud";
 
@@ -343,7 +343,7 @@ fn conclusions(path: &Path, case: Option<&str>) -> String {
     words.join(" ").replace('"', "")
 }
 
-/// The first list was made with the program as it was before reports had one model. Update a line
+/// Users decided with these results, so no change of the readers may alter them. Update a line
 /// only for an intended change, with `CORELOG_UPDATE_DOCS=1`.
 #[test]
 fn every_stored_report_gives_the_same_verdicts_and_broker_counts() {

@@ -114,12 +114,11 @@ fn write_appends(out: &mut Document, appends: &PacedAppends) {
         appends.synced_every_bytes / 1024,
         quantiles(&appends.latency)
     ));
-    match &appends.wake_up {
-        Some(wake_up) => out.line(format!(
+    if let Some(wake_up) = &appends.wake_up {
+        out.line(format!(
             "  wake-up delay of a sleeping thread: {}",
             quantiles(wake_up)
-        )),
-        None => {}
+        ));
     }
 }
 

@@ -532,9 +532,8 @@ fn write_walkthrough(out: &mut Document, walkthrough: &Walkthrough) {
     out.heading("With tiered storage");
     write_lines(out, &walkthrough.text.tiered);
     out.chart(|| Some(charts::of_reference(walkthrough)));
-    match &walkthrough.measured {
-        Some(part) => write_measured(out, part),
-        None => {}
+    if let Some(part) = &walkthrough.measured {
+        write_measured(out, part);
     }
 }
 

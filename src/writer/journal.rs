@@ -301,6 +301,25 @@ impl Journal {
         Ok(())
     }
 
+    /// Writes a header that frees nothing, and syncs it when the journal next changes, or after
+    /// `sync_delay`. A new block then shares that sync. Calls must not overlap with other headers.
+    pub async fn store_progress(&self, sync_delay: Duration) -> Result<(), WriteError> {
+        self.context.check_online()?;
+        let before = self.ring();
+        let (page, position) = self.next_header(before.tail());
+        self.write(&page, position).await?;
+        let written_below = self.ring().progress().written_below;
+        let has_changed = |ring: &Ring| {
+            ring.progress().written_below > before.progress().written_below
+                || ring.buffered_below() > before.buffered_below()
+                || self.context.is_stopping()
+        };
+        let _elapsed = executor::timeout(sync_delay, self.until(has_changed)).await;
+        // A sync that covers a later block began after the header was written.
+        self.sync_unless(|| self.ring.borrow().progress().synced_below > written_below)
+            .await
+    }
+
     /// Writes a header whose only news is the ack buffer's block count. That needs no sync, because recovery ignores the count after a power
     /// loss. Calls must not overlap with each other or with `store_header`.
     pub async fn store_buffered_count(&self) -> Result<(), WriteError> {
@@ -339,8 +358,8 @@ impl Journal {
         }
     }
 
-    /// Wakes the tasks in `until`, because the log directory is offline.
-    pub fn on_offline(&self) {
+    /// Wakes the tasks in `until`, because the log directory is offline or the shard stops.
+    pub fn wake(&self) {
         self.changes.notify();
     }
 
@@ -371,7 +390,7 @@ impl Journal {
     /// Takes the log directory offline, and fails the acks of the blocks in flight. Other pending acks fail at the shard's next tick.
     fn fail(&self, error: &DiskError) -> WriteError {
         let why = self.context.fail(error);
-        self.on_offline();
+        self.wake();
         for (partition, _) in self
             .in_flight
             .borrow()

@@ -37,6 +37,10 @@ const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 /// recovery still knows of each block within two seconds.
 const SYNCED_HEADER_DELAY: Duration = Duration::from_millis(500);
 
+/// The header of synced blocks waits this long for the sync of the next block. Only a power loss can
+/// drop it meanwhile, and with it the proof that the newest blocks were complete.
+const SYNCED_HEADER_SYNC_DELAY: Duration = Duration::from_secs(5);
+
 /// A reclaim round starts when the journal holds the shard's share of this, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries,
 /// or is half full.
 /// A round costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
@@ -89,7 +93,7 @@ impl Reclaimer {
         while let Ok(progress) = self.step(reported).await {
             reported = progress;
         }
-        self.journal.on_offline();
+        self.journal.wake();
     }
 
     /// Waits until the journal has progressed beyond `reported`, and writes its header, after a reclaim round if one is due. Returns a lower
@@ -113,11 +117,7 @@ impl Reclaimer {
                 HEADER_INTERVAL => executor::sleep_at_most(HEADER_INTERVAL).await,
                 shared => executor::sleep(shared).await,
             }
-            let (progress, buffered_below) = to_report(&self.journal.ring());
-            if progress.synced_below == progress.written_below
-                && buffered_below == reported.1
-                && !self.context.disk().is_limited()
-            {
+            if self.has_only_synced_news(reported) {
                 executor::sleep_at_most(SYNCED_HEADER_DELAY).await;
             }
             false
@@ -132,11 +132,21 @@ impl Reclaimer {
             let ring = self.journal.ring();
             if ring.progress() == reported.0 {
                 self.journal.store_buffered_count().await?;
+            } else if self.has_only_synced_news(reported) {
+                (self.journal.store_progress(SYNCED_HEADER_SYNC_DELAY)).await?;
             } else {
                 self.journal.store_header(ring.tail()).await?;
             }
         }
         Ok(progress)
+    }
+
+    /// False on a disk at its limit, where all shards sync at the same time.
+    fn has_only_synced_news(&self, reported: Reported) -> bool {
+        let (progress, buffered_below) = to_report(&self.journal.ring());
+        progress.synced_below == progress.written_below
+            && buffered_below == reported.1
+            && !self.context.disk().is_limited()
     }
 
     fn header_wait(&self) -> Duration {
@@ -146,6 +156,7 @@ impl Reclaimer {
 
     /// Empties and closes the journal for a clean stop. The flusher must not use the journal any more.
     pub async fn close(&self) -> Result<(), WriteError> {
+        self.journal.wake();
         self.reclaim().await?;
         self.journal.close().await
     }

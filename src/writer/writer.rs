@@ -192,7 +192,7 @@ impl Writer {
             }
             // Wake the tasks that wait for the journal or the ack buffer, because another shard may have taken the directory offline.
             if self.context.check_online().is_err() {
-                journal.on_offline();
+                journal.wake();
                 self.ack_buffer
                     .iter()
                     .for_each(|buffer| buffer.on_offline());

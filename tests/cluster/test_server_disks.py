@@ -34,6 +34,10 @@ def test_a_record_in_a_quiet_partition_costs_at_most_three_writes(measure, file_
     assert measure("quiet", file_system, f"--shards 2 --gap {gap_s} --warmup {gap_s + 10}")["writes per record"] <= 3
 
 
+def test_a_quiet_record_costs_at_most_three_writes_with_15_shards_too(measure):
+    assert measure("quiet", "ext4", "--shards 15")["writes per record"] <= 3
+
+
 @pytest.mark.parametrize("partitions", [1, 8])
 def test_xfs_takes_batches_until_it_is_as_full_as_ext4(measure, partitions):
     for file_system in FILE_SYSTEMS:

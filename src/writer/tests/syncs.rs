@@ -139,6 +139,25 @@ fn a_header_with_only_the_ack_buffers_count_is_not_synced_and_leaves_the_other_h
 }
 
 #[test]
+fn the_header_of_synced_blocks_shares_the_next_blocks_sync_or_gets_its_own_later() {
+    TestWriter::run(async |test| {
+        let partition = test.open("t", &[("flush.messages", "1")]);
+        let count = |latency| test.metrics.latency(latency).count();
+        test.produce(&partition, 10).await.unwrap();
+        test.pass(10).await;
+        let (write_count, sync_count) = (count(Latency::DiskWrite), count(Latency::Fdatasync));
+        for _ in 0..10 {
+            test.produce(&partition, 10).await.unwrap();
+            test.tick_for(2_000).await;
+        }
+        assert_eq!(count(Latency::DiskWrite), write_count + 20);
+        assert_eq!(count(Latency::Fdatasync), sync_count + 10);
+        test.tick_for(6_000).await;
+        assert_eq!(count(Latency::Fdatasync), sync_count + 11);
+    });
+}
+
+#[test]
 fn the_shards_of_a_directory_share_one_write_of_the_synced_ends_and_each_can_remove_it() {
     TestWriter::run(async |test| {
         let data = Path::new("/data/other");

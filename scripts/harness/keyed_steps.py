@@ -1,7 +1,7 @@
 """Keyed produce requests, one at a time. The next follows when the consumers have every record, so a busy machine cannot merge them.
 
 A step has 150 records of 1 KiB with uniform keys over 100 partitions, which is what a default Java producer sends at 30 MB/s. It sends
-one request to each leader. Each consumer has a range of the partitions, and fetches again as soon as it has a response.
+one idempotent request to each leader. Each consumer has a range of the partitions, and fetches again as soon as it has a response.
 """
 
 import collections
@@ -12,9 +12,11 @@ import struct
 import time
 from collections.abc import Iterator
 
+from crc32c import crc32c
+
 from .group_wire import FETCH, PRODUCE, TIMEOUT_S, Wire, array, blob, int16, int32, int64, string
-from .local_cluster import LocalCluster
-from .replicated import crc32c, states
+from .local_cluster import LocalCluster, until
+from .replicated import INIT_PRODUCER_ID, states
 
 PARTITION_COUNT = 100
 RECORDS_PER_STEP = 150
@@ -30,11 +32,11 @@ def varint(number: int) -> bytes:
     return bytes([2 * number]) if number < 64 else bytes([2 * number & 0x7F | 0x80, number >> 6])
 
 
-def batch_of(record_count: int) -> bytes:
+def batch_of(record_count: int, producer_id: int = -1, sequence: int = -1) -> bytes:
     key_and_value = varint(3) + b"key" + varint(RECORD_BYTES) + bytes(RECORD_BYTES)
     bodies = (b"\0\0" + varint(index) + key_and_value + b"\0" for index in range(record_count))
     now_ms = int(time.time() * 1000)
-    covered = struct.pack(">hiqqqhii", 0, record_count - 1, now_ms, now_ms, -1, -1, -1, record_count)
+    covered = struct.pack(">hiqqqhii", 0, record_count - 1, now_ms, now_ms, producer_id, min(producer_id, 0), sequence, record_count)
     covered += b"".join(varint(len(body)) + body for body in bodies)
     return bytes(int64(0) + blob(struct.pack(">ibI", -1, 2, crc32c(covered)) + covered))
 
@@ -58,6 +60,14 @@ def await_acks(wire: Wire) -> None:
     response.int32(), response.string()
     errors = [response.take(">ihqqq")[1] for _ in range(response.int32())]
     assert not any(errors), f"a produce request failed with errors {errors}"
+
+
+def new_producer_id(wire: Wire) -> int:
+    def granted() -> list[int]:
+        _throttle_ms, error, producer_id = wire.ask(INIT_PRODUCER_ID, 1, string(None) + int32(TIMEOUT_S * 1000)).take(">ihq")
+        return [] if error else [producer_id]
+
+    return int(until("the broker has granted a producer id", granted)[0])
 
 
 class Fetcher:
@@ -99,16 +109,20 @@ class Steps:
     def __init__(self, topic: str, producers: list[tuple[Wire, list[int]]], fetchers: selectors.BaseSelector) -> None:
         self.topic, self.producers, self.fetchers = topic, producers, fetchers
         self.keys = random.Random(SEED)
-        self.batches: dict[int, bytes] = {}
+        self.producer_id = new_producer_id(producers[0][0])
+        self.sequences = collections.Counter[int]()
+        self.batch_count = 0
 
     def run(self, step_count: int) -> None:
         for _ in range(step_count):
             self.step(collections.Counter(self.keys.choices(range(PARTITION_COUNT), k=RECORDS_PER_STEP)))
 
     def step(self, record_counts: collections.Counter[int]) -> None:
-        self.batches |= {count: batch_of(count) for count in set(record_counts.values()) - self.batches.keys()}
+        batches = {index: batch_of(count, self.producer_id, self.sequences[index]) for index, count in record_counts.items()}
+        self.sequences += record_counts
+        self.batch_count += len(batches)
         for wire, partitions in self.producers:
-            send_batches(wire, self.topic, {index: self.batches[record_counts[index]] for index in partitions if record_counts[index]})
+            send_batches(wire, self.topic, {index: batches[index] for index in partitions if index in batches})
         unread_count = sum(record_counts.values()) if self.fetchers.get_map() else 0
         while unread_count:
             ready = self.fetchers.select(TIMEOUT_S)

@@ -45,6 +45,24 @@ def wake_up_count(pid: int) -> int:
     return count
 
 
+def call_counter(folder: pathlib.Path) -> tuple[pathlib.Path, pathlib.Path, Callable[[], Counts]]:
+    """Returns the library to preload, its CALL_COUNTER_FILE, and a function that reads the counts."""
+    library, file = folder / "call_counter.so", folder / "counters"
+    run("cc", "-O2", "-fno-builtin", "-shared", "-fPIC", "-o", library, pathlib.Path(__file__).with_name("call_counter.c"), "-ldl")
+    file.write_bytes(bytes(COUNTERS.size))
+    return library, file, lambda: dict(zip(("allocations", "copied_bytes"), COUNTERS.unpack(file.read_bytes()), strict=True))
+
+
+def callgrind(folder: pathlib.Path) -> list[str]:
+    return ["valgrind", "--tool=callgrind", "--fair-sched=yes", f"--callgrind-out-file={folder}/callgrind"]
+
+
+def instruction_count(pid: int, folder: pathlib.Path) -> int:
+    """So far, of a process that runs under `callgrind(folder)`. Each call writes the profile since the last one to a new file."""
+    run("vgdb", f"--pid={pid}", "dump")
+    return sum(int(re.findall(r"^summary: (\d+)", path.read_text(), re.M)[0]) for path in folder.glob("callgrind.*"))
+
+
 @dataclasses.dataclass(frozen=True)
 class RequestCounts:
     broker: pathlib.Path
@@ -81,17 +99,10 @@ class RequestCounts:
         return {name: (after[name] - before[name]) / count for name in after}
 
     def calls(self, folder: pathlib.Path) -> Counts:
-        library, file = folder / "call_counter.so", folder / "counters"
-        run("cc", "-O2", "-fno-builtin", "-shared", "-fPIC", "-o", library, pathlib.Path(__file__).with_name("call_counter.c"), "-ldl")
-        file.write_bytes(bytes(COUNTERS.size))
+        library, file, calls = call_counter(folder)
         with self._loaded(folder, ["env", f"LD_PRELOAD={library}", f"CALL_COUNTER_FILE={file}"]) as broker:
-
-            def sample() -> Counts:
-                allocations, copied_bytes = COUNTERS.unpack(file.read_bytes())
-                return {"allocations": allocations, "copied_bytes": copied_bytes, "wake_ups": wake_up_count(pid_of(broker))}
-
             first_count, first_bytes = produce_count(broker), metric_sum(broker, "checksummed_bytes_total")
-            counts = self._per_request(broker, sample)
+            counts = self._per_request(broker, lambda: calls() | {"wake_ups": wake_up_count(pid_of(broker))})
             # Earlier builds lack the metric.
             if checksummed_bytes := metric_sum(broker, "checksummed_bytes_total") - first_bytes:
                 counts["checksummed_bytes"] = checksummed_bytes / (produce_count(broker) - first_count)
@@ -114,12 +125,5 @@ class RequestCounts:
 
     def instructions(self, folder: pathlib.Path) -> Counts:
         """Leaves the profile in `folder`/callgrind.2. Valgrind does not follow io_uring, so the broker uses epoll."""
-        valgrind = ["valgrind", "--tool=callgrind", "--fair-sched=yes", f"--callgrind-out-file={folder}/callgrind"]
-        with self._loaded(folder, valgrind, ["io.backend=epoll"]) as broker:
-
-            def sample() -> Counts:
-                run("vgdb", f"--pid={pid_of(broker)}", "dump")
-                dumps = [path.read_text() for path in folder.glob("callgrind.*")]
-                return {"instructions": sum(int(re.findall(r"^summary: (\d+)", dump, re.M)[0]) for dump in dumps)}
-
-            return self._per_request(broker, sample)
+        with self._loaded(folder, callgrind(folder), ["io.backend=epoll"]) as broker:
+            return self._per_request(broker, lambda: {"instructions": instruction_count(pid_of(broker), folder)})

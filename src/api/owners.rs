@@ -19,32 +19,51 @@ use corelog_shard::router::Router;
 /// A list that needs no allocation for a request with one topic or partition.
 pub(crate) type Few<T> = SmallVec<T, 1>;
 
-type Indexes = SmallVec<usize, 2>;
+/// A request has at most `REQUEST_ELEMENTS_MAX` items, and a session is limited by its memory.
+type Indexes = SmallVec<u32, 12>;
 
 /// The items of a request, grouped by owning shard. Each group keeps the request's order.
 pub struct ByOwner<T> {
     groups: Few<(ShardId, Indexes, Vec<T>)>,
+    /// The capacity of a new group.
+    group_capacity: usize,
 }
 
 impl<T> Default for ByOwner<T> {
     fn default() -> Self {
-        Self { groups: Few::new() }
+        Self {
+            groups: Few::new(),
+            group_capacity: 1,
+        }
     }
 }
 
 impl<T> ByOwner<T> {
+    /// For `item_count` items, which the shards probably share about evenly.
+    pub fn expecting(item_count: usize, router: &Router) -> Self {
+        let shard_count = usize::from(router.shard_count());
+        Self {
+            groups: Few::with_capacity(item_count.min(shard_count)),
+            group_capacity: item_count.min((item_count * 3 / 2).div_ceil(shard_count)),
+        }
+    }
+
     /// Adds `item` to the group of the shard that owns `partition`. `index` is the item's position in the request.
     pub fn push(&mut self, router: &Router, partition: TopicPartition, index: usize, item: T) {
         let owner = router.owner_of(partition);
-        match self.groups.iter_mut().find(|(shard, ..)| *shard == owner) {
-            Some((_, indexes, items)) => {
-                indexes.push(index);
-                items.push(item);
-            }
-            None => self
-                .groups
-                .push((owner, SmallVec::from([index]), vec![item])),
-        }
+        let found = self.groups.iter().position(|(shard, ..)| *shard == owner);
+        let group = found.unwrap_or_else(|| {
+            let capacity = self.group_capacity;
+            (self.groups).push((
+                owner,
+                Indexes::with_capacity(capacity),
+                Vec::with_capacity(capacity),
+            ));
+            self.groups.len() - 1
+        });
+        let (_, indexes, items) = &mut self.groups[group];
+        indexes.push(index.try_into().expect("the items are limited"));
+        items.push(item);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -97,7 +116,7 @@ impl<R> Asked<R> {
             let replies = call.await;
             assert_eq!(replies.len(), indexes.len(), "an owner answers each item");
             for (index, reply) in indexes.into_iter().zip(replies) {
-                take(index, reply);
+                take(index as usize, reply);
             }
         }
     }

@@ -14,7 +14,6 @@ use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
 };
-use corelog_base::record::RecordBatchHeader;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
 use corelog_storage::extent::Extent;
@@ -272,12 +271,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Whether the response to a fetch at `offset` may carry the high watermark. A new leader's high watermark may be lower than its
     /// predecessor's until it reaches the log end at the election, so fetches wait until then. If that cannot happen soon, the leader serves
     /// the records that it knows to be committed, but never reports their end as the end of the log.
-    pub fn can_answer_fetch(&self, offset: Offset, now: Monotonic) -> bool {
+    pub fn can_answer_fetch(&self, offset: Offset, now: impl FnOnce() -> Monotonic) -> bool {
         self.leader().is_ok_and(|leader| {
             self.settled_high_watermark().is_some()
                 || offset < self.high_watermark()
                     && (leader.followers().are_too_few()
-                        || now.since(leader.elected_at()) >= SETTLING_TIME_MAX)
+                        || now().since(leader.elected_at()) >= SETTLING_TIME_MAX)
         })
     }
 
@@ -534,11 +533,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .log
             .append(batch.valid(), batch.bytes(), leader_epoch, now);
         self.committed_mark.on_appended(self.log.end());
-        let stored = RecordBatchHeader {
-            base_offset: appended.base_offset,
-            leader_epoch,
-            ..*batch.header()
-        };
+        let stored = batch
+            .valid()
+            .stored_header(appended.base_offset, leader_epoch);
         self.producers.on_stored(&stored);
         if stored.attributes.is_transactional() {
             self.on_transactional(&stored, self.log.end(), now);

@@ -11,6 +11,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use crate::call::{Call, ReplyTo};
 use crate::long_poll::LongPoll;
 
+/// A fetch is not held again if it is among this many of the last ones. That bounds the search.
+const COMPARED_POLLS_MAX: usize = 8;
+
 #[derive(Debug)]
 pub struct Countdown {
     missing_count: AtomicUsize,
@@ -64,7 +67,10 @@ impl Countdown {
         let Some(held) = &mut *held else {
             return false;
         };
-        held.push(poll.clone());
+        let mut recent = held.iter().rev().take(COMPARED_POLLS_MAX);
+        if !recent.any(|other| other.ptr_eq(poll)) {
+            held.push(poll.clone());
+        }
         true
     }
 

@@ -7,10 +7,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
-
 use corelog_io::reached::Reached;
-use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::byte_run::{ByteRun, Piece};
 
 /// Small overheads are ignored: batches that pin at most 1/`FREE_EXCESS_PART` more memory than their own size are neither counted nor copied.
 const FREE_EXCESS_PART: usize = 4;
@@ -26,7 +24,7 @@ pub struct PinnedBuffers {
 
 /// Wraps the last piece of a `ByteRun`, which is sent last. Dropping it subtracts the whole run's `excess_bytes` from `used_bytes`.
 struct ChargedPiece {
-    piece: Bytes,
+    piece: Piece,
     excess_bytes: usize,
     used_bytes: Arc<AtomicUsize>,
 }
@@ -107,6 +105,8 @@ impl Drop for ChargedPiece {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
     use corelog_base::model::FilePosition;
 

@@ -48,7 +48,7 @@ pub struct ReadDone {
     /// For a `read_committed` consumer: the aborted transactions that overlap `records`.
     pub aborted: Vec<AbortedTransaction>,
     /// Whole batches, as shared buffers (zero-copy).
-    pub records: SmallVec<Bytes, 4>,
+    pub records: SmallVec<Bytes, 1>,
     pub records_bytes: usize,
     /// The bytes that are available, if the shard only reported their size and did not read them. `records` is empty in that case.
     pub unread: Unread,

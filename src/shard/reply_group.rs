@@ -66,6 +66,14 @@ impl<T> ReplySlot<T> {
         Self(Place::Only(reply))
     }
 
+    /// Whether all other items of the command have their replies.
+    pub fn is_last(&self) -> bool {
+        match &self.0 {
+            Place::Only(_) => true,
+            Place::InGroup { group, .. } => group.open_count.get() == 1,
+        }
+    }
+
     pub fn is_abandoned(&self) -> bool {
         self.inspect_reply(ReplyTo::is_abandoned)
     }

@@ -26,10 +26,14 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
+use bytes::Bytes;
+use smallvec::SmallVec;
+
 use crate::long_poll::LongPoll;
 use crate::read_item::{ReadDone, ReadItem};
 use crate::topic_traffic::SentBytes;
-use corelog_base::model::Offset;
+use corelog_base::model::{LogMark, Offset};
+use corelog_storage::transactions::aborted_transaction::AbortedTransaction;
 
 /// How often the owner reads a partition for one fetch. After that the watch closes, because one
 /// read for a slow consumer is cheaper than one for each append.
@@ -56,6 +60,10 @@ pub struct Watch {
 }
 
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a watch is open for most of its life"
+)]
 enum State {
     /// The owner has not received the watch yet.
     Sent,
@@ -67,8 +75,10 @@ enum State {
 #[derive(Debug)]
 struct Tail {
     item: ReadItem,
+    /// Where `item.offset` is in the log, so that no delivery searches for it.
+    start: LogMark,
     offsets: Offsets,
-    delivery: Option<Box<Delivery>>,
+    delivery: Option<Delivery>,
     /// The bytes that became visible after `item.offset`.
     grown_bytes: u64,
     /// The part of `grown_bytes` that has counted towards a long poll.
@@ -87,9 +97,10 @@ struct Offsets {
 
 #[derive(Debug)]
 struct Delivery {
-    done: ReadDone,
-    /// The offset after the records.
-    end: Offset,
+    records: SmallVec<Bytes, 1>,
+    records_bytes: usize,
+    aborted: Vec<AbortedTransaction>,
+    end: LogMark,
     read_count: u8,
     has_outlasted_a_tick: bool,
 }
@@ -136,10 +147,15 @@ pub fn take_news(watch: &Watch, item: &ReadItem, room: NewsSize) -> Option<ReadD
     let Some(delivery) = tail.delivery.take() else {
         return Some(tail.offsets.without_records());
     };
-    tail.item.offset = delivery.end;
+    (tail.item.offset, tail.start) = (delivery.end.offset, delivery.end);
     tail.grown_bytes -= std::mem::take(&mut tail.counted_bytes);
     tail.sent_bytes.add(size.bytes);
-    Some(delivery.done)
+    Some(ReadDone {
+        records: delivery.records,
+        records_bytes: delivery.records_bytes,
+        aborted: delivery.aborted,
+        ..tail.offsets.without_records()
+    })
 }
 
 impl SessionChanges {
@@ -157,7 +173,8 @@ impl SessionChanges {
     pub fn take(&self, poll: Weak<LongPoll>) -> Vec<usize> {
         let mut changes = self.lock();
         changes.poll = poll;
-        std::mem::take(&mut changes.keys)
+        // The list keeps its memory, so that the owners do not grow it again for each fetch.
+        changes.keys.drain(..).collect()
     }
 
     /// Adds `key`. Returns the long poll of the waiting fetch, which is dangling if no fetch waits.
@@ -175,10 +192,17 @@ impl SessionChanges {
 }
 
 impl Watch {
-    /// Opens the watch at `item.offset`, where a read returns `empty`.
-    pub(crate) fn open(&self, item: ReadItem, empty: &ReadDone, sent_bytes: SentBytes) {
+    /// Opens the watch at `start`, the item's offset, where a read returns `empty`.
+    pub(crate) fn open(
+        &self,
+        item: ReadItem,
+        start: LogMark,
+        empty: &ReadDone,
+        sent_bytes: SentBytes,
+    ) {
         *self.lock() = State::Open(Tail {
             item,
+            start,
             offsets: Offsets::of(empty),
             delivery: None,
             grown_bytes: 0,
@@ -206,11 +230,11 @@ impl Watch {
         true
     }
 
-    /// Stores the result of `read`: all records from the item's offset on, and the offset after
-    /// them. Closes the watch if there is no such result. Returns `None` if it was closed before.
+    /// Stores the result of `read`: all records from the item's offset on, and their
+    /// end. Closes the watch if there is no such result. Returns `None` if it was closed before.
     pub(crate) fn deliver(
         &self,
-        read: impl FnOnce(&ReadItem) -> Option<(ReadDone, Offset)>,
+        read: impl FnOnce(&ReadItem, LogMark) -> Option<(ReadDone, LogMark)>,
     ) -> Option<Delivered> {
         let mut state = self.lock();
         let key = state.is_unreported().then_some(self.key);
@@ -224,15 +248,17 @@ impl Watch {
         tail.counted_bytes = tail.grown_bytes;
         // Release the memory of the earlier read first.
         tail.delivery = None;
-        let result = (read_count <= READS_PER_DELIVERY_MAX).then(|| read(&item));
+        let result = (read_count <= READS_PER_DELIVERY_MAX).then(|| read(&item, tail.start));
         let (is_open, begins_to_expire) = if let Some((done, end)) = result.flatten() {
             tail.offsets = Offsets::of(&done);
-            tail.delivery = Some(Box::new(Delivery {
-                done,
+            tail.delivery = Some(Delivery {
+                records: done.records,
+                records_bytes: done.records_bytes,
+                aborted: done.aborted,
                 end,
                 read_count,
                 has_outlasted_a_tick: false,
-            }));
+            });
             (true, !std::mem::replace(&mut tail.is_expiring, true))
         } else {
             *state = State::Closed;
@@ -303,8 +329,8 @@ impl Tail {
 
     fn size(&self) -> NewsSize {
         (self.delivery.as_ref()).map_or_else(NewsSize::default, |delivery| NewsSize {
-            bytes: delivery.done.records_bytes,
-            piece_count: delivery.done.records.len(),
+            bytes: delivery.records_bytes,
+            piece_count: delivery.records.len(),
         })
     }
 }

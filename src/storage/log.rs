@@ -38,6 +38,7 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::validate::ValidBatch;
 use corelog_io::chunk::ChunkPool;
 
+mod between;
 mod buffering;
 mod history;
 mod invariants;
@@ -270,8 +271,7 @@ impl Log {
         now: TimestampMs,
     ) -> Appended {
         let base_offset = self.end().offset;
-        let stamped = valid.stamped_header(base_offset, epoch);
-        let header = RecordBatchHeader::from_array(&stamped).expect("a validated header parses");
+        let header = valid.stored_header(base_offset, epoch);
         assert_eq!(
             header.size_bytes(),
             batch.len(),
@@ -289,7 +289,7 @@ impl Log {
         self.newest_batches
             .append(&[header], self.uncovered_bytes());
         self.appender.append(
-            &stamped,
+            &header.to_array(),
             &batch[RECORD_BATCH_HEADER_BYTES..],
             header.next_offset(),
         );

@@ -99,7 +99,7 @@ fn log_append_time_replaces_the_producers_timestamp_and_updates_the_crc() {
         );
         store(
             &mut batch,
-            &valid.stamped_header(Offset(500), LeaderEpoch(7)),
+            &valid.stored_header(Offset(500), LeaderEpoch(7)).to_array(),
         );
         let stored = RecordBatchHeader::parse(&batch).unwrap();
         assert!(stored.crc_fits(&batch));
@@ -140,7 +140,10 @@ fn create_time_is_stored_as_it_was_sent() {
         .build();
     let sent = batch.clone();
     let valid = validate(&batch, &RULES, NOW).unwrap();
-    store(&mut batch, &valid.stamped_header(Offset(8), LeaderEpoch(1)));
+    store(
+        &mut batch,
+        &valid.stored_header(Offset(8), LeaderEpoch(1)).to_array(),
+    );
     assert_eq!(batch[..8], 8i64.to_be_bytes());
     assert_eq!(batch[8..12], sent[8..12]);
     assert_eq!(batch[12..16], 1i32.to_be_bytes());
@@ -154,7 +157,10 @@ fn a_wrong_max_timestamp_is_corrected() {
     seal(&mut batch);
     let valid = validate(&batch, &RULES, NOW).unwrap();
     assert_eq!(valid.max_timestamp(), TimestampMs(1002));
-    store(&mut batch, &valid.stamped_header(Offset(0), LeaderEpoch(0)));
+    store(
+        &mut batch,
+        &valid.stored_header(Offset(0), LeaderEpoch(0)).to_array(),
+    );
     let stored = RecordBatchHeader::parse(&batch).unwrap();
     assert_eq!(stored.max_timestamp, TimestampMs(1002));
     assert_eq!(

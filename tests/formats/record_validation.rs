@@ -7,7 +7,7 @@ use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::header::Attributes;
 use corelog_base::record::records::RECORD_HEADERS_MAX;
 use corelog_base::record::records::{RecordProblem, RecordReader};
-use corelog_base::record::validate::{BatchProducer, validate_within};
+use corelog_base::record::validate::validate_within;
 use corelog_base::record::{
     Codec, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     Validation, ValidationRules, validate,
@@ -311,12 +311,15 @@ fn a_producer_id_needs_an_epoch_and_a_sequence() {
             }
         );
     }
-    let idempotent = BatchProducer {
-        id: ProducerId(5),
-        epoch: ProducerEpoch(2),
-        base_sequence: Sequence(i32::MAX),
-    };
-    assert_eq!(producer(5, 2, i32::MAX).unwrap().producer, Some(idempotent));
+    let header = producer(5, 2, i32::MAX).unwrap().header;
+    assert_eq!(
+        (
+            header.producer_id,
+            header.producer_epoch,
+            header.base_sequence
+        ),
+        (ProducerId(5), ProducerEpoch(2), Sequence(i32::MAX))
+    );
 }
 
 #[test]
@@ -324,7 +327,8 @@ fn kafkajs_sends_epoch_and_sequence_0_without_a_producer_id() {
     let batch = three_records()
         .producer(ProducerId::NONE, ProducerEpoch(0), Sequence(0))
         .build();
-    assert_eq!(validate(&batch, &RULES, NOW).unwrap().producer, None);
+    let header = validate(&batch, &RULES, NOW).unwrap().header;
+    assert_eq!(header.producer_id, ProducerId::NONE);
 }
 
 /// One record by hand: length 6, attributes, timestamp delta, offset delta, null key, value of 0 bytes, no headers.
@@ -410,16 +414,17 @@ fn the_header_count_of_a_record_is_limited() {
 #[test]
 fn record_headers_count_towards_the_work_of_a_step() {
     let batch = with_headers(20, 1_000, Codec::None);
+    let header = RecordBatchHeader::parse(&batch);
     let bytes_and_records = batch.len() + 20 * 64;
     let mut work_bytes = bytes_and_records;
-    let at_once = validate_within(&batch, RULES, NOW, &mut work_bytes);
+    let at_once = validate_within(&batch, &header, RULES, NOW, &mut work_bytes);
     assert_eq!(at_once, Ok(None));
     let mut work_bytes = 1 << 20;
-    let at_once = validate_within(&batch, RULES, NOW, &mut work_bytes);
+    let at_once = validate_within(&batch, &header, RULES, NOW, &mut work_bytes);
     assert_eq!(at_once, validate(&batch, &RULES, NOW).map(Some));
     let done_bytes = (1 << 20) - work_bytes;
     assert!(done_bytes > 3 * bytes_and_records, "{done_bytes}");
-    let again = validate_within(&batch, RULES, NOW, &mut 10_000);
+    let again = validate_within(&batch, &header, RULES, NOW, &mut 10_000);
     assert_eq!(again, Ok(None), "it needs more than that");
 
     let mut validation =
@@ -562,7 +567,7 @@ proptest! {
         }
         seal(&mut batch);
         if let Ok(valid) = validate(&batch, &rules, NOW) {
-            let stamped = valid.stamped_header(Offset(1), LeaderEpoch(1));
+            let stamped = valid.stored_header(Offset(1), LeaderEpoch(1)).to_array();
             store(&mut batch, &stamped);
             prop_assert!(valid.header.crc_fits(&batch));
             let mut reader = RecordReader::new(&batch, DecompressionLimits::WIDEST).unwrap();

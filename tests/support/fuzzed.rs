@@ -104,7 +104,7 @@ pub fn record_batch(input: &[u8]) {
     let valid = validate(&batch, &rules, TimestampMs(1_000));
     let read = read_all(&batch);
     if let Ok(valid) = valid {
-        batch[..61].copy_from_slice(&valid.stamped_header(Offset(7), LeaderEpoch(3)));
+        batch[..61].copy_from_slice(&valid.stored_header(Offset(7), LeaderEpoch(3)).to_array());
         let stored = RecordBatchHeader::parse(&batch).expect("what was valid has a header");
         assert!(stored.crc_fits(&batch));
         assert_eq!(

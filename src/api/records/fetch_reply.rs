@@ -113,7 +113,7 @@ fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPar
             }),
             current_leader: None,
             preferred_read_replica: done.preferred_replica,
-            records: done.records.into_vec(),
+            records: done.records,
         },
         Err(PartitionError::OffsetNotAvailable) if version < OFFSET_NOT_AVAILABLE_FROM => {
             FetchedPartition::error(index, ResponseError::NotLeaderOrFollower.code())

@@ -28,7 +28,6 @@ use slab::Slab;
 use super::fetch_selection::{Consumer, Position, Selection};
 use super::fetch_watches::Watches;
 use crate::context::ApiContext;
-use crate::owners::Few;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, PartitionIndex, TopicId};
 use corelog_base::protocol::fetch_response::{FetchedPartition, FetchedTopic};
@@ -37,9 +36,9 @@ use corelog_metadata::Acls;
 use corelog_shard::long_poll::LongPoll;
 use corelog_shard::session_watch::{SessionChanges, Watch, is_quiet_at};
 
-/// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the `Entry`, its nodes in
-/// the session's two B-trees, its `Watch` and the waiter on the owning shard, with the spare capacity of each.
-pub(super) const SESSION_PARTITION_BYTES: usize = 512;
+/// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the `Entry`, its places in
+/// the session's B-tree and lists, its `Watch` and the waiter on the owning shard, with the spare capacity of each.
+pub(super) const SESSION_PARTITION_BYTES: usize = 640;
 
 /// A session reads all its partitions this often. This is only a safety net, which bounds the delay if a shard fails to report a change.
 pub(super) const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -47,8 +46,10 @@ pub(super) const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// A topic as the client identifies it: by name or by id, depending on the Fetch version. The other field is empty.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SessionTopic {
-    name: StrBytes,
     id: TopicId,
+    /// Not an empty string: with AVX-512, glibc takes hundreds of cycles to compare two of those,
+    /// because their pointers are not mapped.
+    name: Option<StrBytes>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,8 @@ struct Entry {
     last_sent: Option<PartitionOffsets>,
     /// The partition's place in the session's read order. A fetch reads the partitions with lower ranks first.
     rank: u64,
+    /// Whether the next fetch reads the partition.
+    is_active: bool,
     /// The request to the owning shard to report this partition's next change. Set just before a read.
     watch: Option<Arc<Watch>>,
 }
@@ -79,13 +82,14 @@ impl Entry {
 
 pub struct SessionPartitions {
     entries: Slab<Entry>,
-    keys: BTreeMap<(Rc<SessionTopic>, PartitionIndex), usize>,
-    /// The active partitions (those that the next fetch reads): maps each one's `rank` to its key in `entries`.
-    active: BTreeMap<u64, usize>,
+    /// The index comes first, because it is the cheaper one to compare.
+    keys: BTreeMap<(PartitionIndex, Rc<SessionTopic>), usize>,
+    /// Has the key of every active entry. `select` removes duplicates, and keys that are no longer active.
+    activated: Vec<usize>,
     /// The keys in `entries` of the partitions that `select` last returned, in the same order.
-    selected: Few<usize>,
+    selected: Vec<usize>,
     /// Those of `selected` that are not rejected: the keys of `Selection::asked`.
-    asked: Few<usize>,
+    asked: Vec<usize>,
     consumer: Consumer,
     /// The topic that the last request named last, which the next one probably names again.
     last_topic: Option<Rc<SessionTopic>>,
@@ -111,8 +115,16 @@ fn entry_bytes(topic_name: &str) -> usize {
 impl SessionTopic {
     /// Copies the name, because a slice would keep the request's whole buffer in memory.
     fn new(name: &str, id: TopicId) -> Rc<Self> {
-        let name = StrBytes::from_string(name.to_owned());
-        Rc::new(Self { name, id })
+        let name = (!name.is_empty()).then(|| StrBytes::from_string(name.to_owned()));
+        Rc::new(Self { id, name })
+    }
+
+    fn is(&self, name: &str, id: TopicId) -> bool {
+        self.id == id && self.name.as_deref() == Some(name).filter(|name| !name.is_empty())
+    }
+
+    fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or_default()
     }
 }
 
@@ -121,9 +133,9 @@ impl SessionPartitions {
         Self {
             entries: Slab::new(),
             keys: BTreeMap::new(),
-            active: BTreeMap::new(),
-            selected: Few::new(),
-            asked: Few::new(),
+            activated: Vec::new(),
+            selected: Vec::new(),
+            asked: Vec::new(),
             consumer: Consumer::default(),
             last_topic: None,
             next_rank: 0,
@@ -148,10 +160,7 @@ impl SessionPartitions {
     pub fn update(&mut self, request: &FetchRequest, now: Monotonic) {
         for asked in &request.topics {
             let (name, id) = (&asked.topic.0, TopicId(asked.topic_id));
-            let last = self
-                .last_topic
-                .take()
-                .filter(|last| last.id == id && last.name == *name);
+            let last = self.last_topic.take().filter(|last| last.is(name, id));
             let topic = last.unwrap_or_else(|| SessionTopic::new(name, id));
             for partition in &asked.partitions {
                 self.set(&topic, Position::of(partition));
@@ -179,8 +188,8 @@ impl SessionPartitions {
         let changed = self.changes.take(poll);
         for &key in &changed {
             // The partition may have left the session. If another partition has reused its key, that partition gets one harmless extra read.
-            if let Some(entry) = self.entries.get(key) {
-                self.active.insert(entry.rank, key);
+            if self.entries.contains(key) {
+                self.activate(key);
             }
         }
         !changed.is_empty()
@@ -192,15 +201,20 @@ impl SessionPartitions {
         if context.follow_acls(&mut self.acls) || is_other_consumer {
             self.activate_all();
         }
-        self.selected = self.active.values().copied().collect();
         let entries = &self.entries;
+        (self.activated).retain(|key| entries.get(*key).is_some_and(|entry| entry.is_active));
+        self.activated
+            .sort_unstable_by_key(|key| entries[*key].rank);
+        self.activated.dedup();
+        self.selected.clone_from(&self.activated);
         let is_same_topic =
             |one: &usize, other: &usize| entries[*one].topic == entries[*other].topic;
         let mut selection = Selection::new(consumer);
         for keys in self.selected.chunk_by(is_same_topic) {
             let topic = &entries[keys[0]].topic;
             let positions = keys.iter().map(|key| entries[*key].position);
-            selection.add_topic(context, version, topic.name.clone(), topic.id, positions);
+            let name = topic.name.clone().unwrap_or_default();
+            selection.add_topic(context, version, name, topic.id, positions);
         }
         self.asked.clear();
         for (&key, item) in self.selected.iter().zip(selection.items_by_slot()) {
@@ -215,10 +229,12 @@ impl SessionPartitions {
     /// Ends a fetch by making its response incremental: removes the partitions with no records, no error and unchanged offsets from `topics`.
     /// `topics` must hold the results for the partitions that `select` last returned.
     pub fn retain_news(&mut self, context: &ApiContext, topics: &mut Vec<FetchedTopic<Bytes>>) {
-        let selected = std::mem::take(&mut self.selected);
         let metrics = context.shard.metrics();
-        metrics.count(Counter::FetchSessionPartitionChecks, selected.len() as u64);
-        let mut keys = selected.into_iter();
+        metrics.count(
+            Counter::FetchSessionPartitionChecks,
+            self.selected.len() as u64,
+        );
+        let mut keys = self.selected.drain(..);
         for topic in topics.iter_mut() {
             topic.partitions.retain(|fetched| {
                 let key = keys.next().expect("each result has a slot");
@@ -227,9 +243,11 @@ impl SessionPartitions {
                 let previous_offsets = std::mem::replace(&mut entry.last_sent, offsets);
                 let has_records = fetched.records.iter().any(|piece| !piece.is_empty());
                 if has_records {
-                    self.move_to_end(key);
+                    // It moves to the end of the read order, so that `max_bytes` starves no other partition.
+                    self.next_rank += 1;
+                    entry.rank = self.next_rank;
                 } else if entry.is_idle() {
-                    self.active.remove(&entry.rank);
+                    entry.is_active = false;
                 }
                 has_records || offsets.is_none() || offsets != previous_offsets
             });
@@ -237,23 +255,31 @@ impl SessionPartitions {
         topics.retain(|topic| !topic.partitions.is_empty());
     }
 
+    fn activate(&mut self, key: usize) {
+        if !std::mem::replace(&mut self.entries[key].is_active, true) {
+            self.activated.push(key);
+        }
+    }
+
     fn activate_all(&mut self) {
+        self.activated.clear();
         for (key, entry) in &mut self.entries {
-            entry.watch = None;
-            self.active.insert(entry.rank, key);
+            (entry.watch, entry.is_active) = (None, true);
+            self.activated.push(key);
         }
     }
 
     fn set(&mut self, topic: &Rc<SessionTopic>, position: Position) {
-        let slot = self.keys.entry((topic.clone(), position.index));
+        let slot = self.keys.entry((position.index, topic.clone()));
         let key = *slot.or_insert_with(|| {
             self.next_rank += 1;
-            self.memory_bytes += entry_bytes(&topic.name);
+            self.memory_bytes += entry_bytes(topic.name());
             self.entries.insert(Entry {
                 topic: topic.clone(),
                 position,
                 last_sent: None,
                 rank: self.next_rank,
+                is_active: false,
                 watch: None,
             })
         });
@@ -263,26 +289,17 @@ impl SessionPartitions {
             entry.watch = None;
         }
         if entry.is_idle() {
-            self.active.remove(&entry.rank);
+            entry.is_active = false;
         } else {
-            self.active.insert(entry.rank, key);
+            self.activate(key);
         }
     }
 
     fn forget(&mut self, topic: &Rc<SessionTopic>, index: PartitionIndex) {
-        if let Some(key) = self.keys.remove(&(topic.clone(), index)) {
-            let entry = self.entries.remove(key);
-            self.active.remove(&entry.rank);
-            self.memory_bytes -= entry_bytes(&topic.name);
+        if let Some(key) = self.keys.remove(&(index, topic.clone())) {
+            self.entries.remove(key);
+            self.memory_bytes -= entry_bytes(topic.name());
         }
-    }
-
-    /// Moves a partition that has returned records to the end of the read order, so that the fetch's `max_bytes` starves no other partition.
-    fn move_to_end(&mut self, key: usize) {
-        self.next_rank += 1;
-        let rank = std::mem::replace(&mut self.entries[key].rank, self.next_rank);
-        self.active.remove(&rank);
-        self.active.insert(self.next_rank, key);
     }
 }
 

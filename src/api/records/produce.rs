@@ -50,7 +50,7 @@ pub(crate) fn start(
     }
     let mut results = Results::default();
     results.slots.reserve_exact(request.partitions.len());
-    let mut by_owner = ByOwner::default();
+    let mut by_owner = ByOwner::expecting(request.partitions.len(), context.shard.router());
 
     let refusal = authorize_transaction(context, &request)
         .err()

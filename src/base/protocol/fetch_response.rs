@@ -48,7 +48,7 @@ pub struct FetchedPartition<R> {
     /// The follower from which the consumer should fetch instead (KIP-392).
     pub preferred_read_replica: Option<NodeId>,
     /// Complete record batches, in log order.
-    pub records: Vec<R>,
+    pub records: SmallVec<R, 1>,
 }
 
 impl<R> FetchedPartition<R> {
@@ -64,7 +64,7 @@ impl<R> FetchedPartition<R> {
             diverging_epoch: None,
             current_leader: None,
             preferred_read_replica: None,
-            records: Vec::new(),
+            records: SmallVec::new(),
         }
     }
 }
@@ -133,6 +133,8 @@ pub fn encode_as<R: AsRef<[u8]>, T>(
     correlation_id: i32,
     convert: impl Fn(Segment<R>) -> T,
 ) -> Result<Vec<T>, FetchResponseTooLarge> {
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let piece_count = partitions.map(|partition| partition.records.len()).sum();
     let mut out = Encoder {
         version,
         head: BytesMut::with_capacity(head_bytes_max(
@@ -141,7 +143,7 @@ pub fn encode_as<R: AsRef<[u8]>, T>(
                 .iter()
                 .map(|topic| (topic.name.len(), topic.partitions.len())),
         )),
-        records: SmallVec::new(),
+        records: SmallVec::with_capacity(piece_count),
     };
     out.head.put_i32(0);
     out.head.put_i32(correlation_id);
@@ -260,7 +262,7 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         }
     }
 
-    fn records(&mut self, records: Vec<R>) {
+    fn records(&mut self, records: SmallVec<R, 1>) {
         let size_bytes = records.iter().map(|slice| slice.as_ref().len()).sum();
         self.count(size_bytes);
         let at = self.head.len();
@@ -380,7 +382,7 @@ mod tests {
                 epoch: LeaderEpoch(5),
             }),
             preferred_read_replica: Some(NodeId(3)),
-            records: vec![
+            records: smallvec::smallvec![
                 Bytes::from_static(b"first slice, "),
                 Bytes::new(),
                 Bytes::from(vec![b'x'; 300]),

@@ -131,8 +131,13 @@ impl<'a> Walk<'a> {
 
     /// Checks the fields of one struct. The recursion into nested structs is bounded by the depth of the schema, not by the input.
     fn fields(&mut self, fields: &'static [Field]) -> Result<(), ShapeError> {
+        self.fields_from(fields, 0)
+    }
+
+    #[inline]
+    fn fields_from(&mut self, fields: &'static [Field], first: usize) -> Result<(), ShapeError> {
         let version = self.version;
-        for field in fields
+        for field in fields[first..]
             .iter()
             .filter(|field| field.is_in(version) && field.tag.is_none())
         {
@@ -209,10 +214,27 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         self.claim_elements(count)?;
+        let Kind::Struct(fields) = *element else {
+            return (0..count).try_for_each(|_| self.value(field, element, false));
+        };
+        let (lead_count, lead_bytes) = self.fixed_lead(fields);
         for _ in 0..count {
-            self.value(field, element, false)?;
+            // If the bytes end within the leading fields, the walk finds out in which.
+            let checked_count = self.take(lead_bytes).map_or(0, |_| lead_count);
+            self.fields_from(fields, checked_count)?;
         }
         Ok(())
+    }
+
+    /// How many of the first `fields` have a fixed size or are absent, and their total size. An
+    /// array's elements pass those in one step.
+    fn fixed_lead(&self, fields: &[Field]) -> (usize, usize) {
+        let sizes = fields.iter().map_while(|field| match field.kind {
+            _ if !field.is_in(self.version) || field.tag.is_some() => Some(0),
+            Kind::Fixed { size_bytes, .. } => Some(size_bytes),
+            _ => None,
+        });
+        sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size))
     }
 
     /// Reads the length of a string or byte field, or the element count of an array. Returns `None` if the field is null.

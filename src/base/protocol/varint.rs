@@ -3,6 +3,7 @@
 use bytes::BufMut;
 
 /// Reads 1 to 5 bytes from the front of `rest` and advances past them. Returns `None` if the varint is truncated or overflows a `u32`.
+#[inline]
 pub fn read(rest: &mut &[u8]) -> Option<u32> {
     let mut value = 0u32;
     for (i, &byte) in rest.iter().take(5).enumerate() {

@@ -10,7 +10,7 @@ use super::{InvalidBatch, RecordBatchHeader, ValidBatch, marker};
 
 /// The header of the first batch in `records`, if that batch is complete.
 pub fn first_header(records: &[u8]) -> Result<RecordBatchHeader, InvalidBatch> {
-    check_length(records, usize::MAX)
+    check_length(records, &RecordBatchHeader::parse(records), usize::MAX).copied()
 }
 
 /// Validates exactly one batch.
@@ -51,8 +51,6 @@ pub fn validate(batch: &[u8]) -> Result<ValidBatch, InvalidBatch> {
     Ok(ValidBatch {
         header,
         codec: attributes.codec()?,
-        producer: None,
-        bytes: header.to_array(),
     })
 }
 

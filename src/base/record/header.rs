@@ -116,6 +116,9 @@ pub enum HeaderError {
     Magic { magic: i8 },
 }
 
+/// The result of [`RecordBatchHeader::parse`].
+pub type ParsedHeader = Result<RecordBatchHeader, HeaderError>;
+
 /// The fixed part of a record batch, all big-endian:
 ///
 /// ```text
@@ -209,6 +212,7 @@ impl RecordBatchHeader {
         })
     }
 
+    #[inline]
     pub fn to_array(&self) -> [u8; RECORD_BATCH_HEADER_BYTES] {
         let mut header = [0; RECORD_BATCH_HEADER_BYTES];
         header[0..8].copy_from_slice(&self.base_offset.0.to_be_bytes());

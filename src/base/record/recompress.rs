@@ -156,12 +156,8 @@ impl<'a> Recompression<'a> {
         };
         bytes[..RECORD_BATCH_HEADER_BYTES].copy_from_slice(&header.to_array());
         bytes.shrink_to_fit();
-        Ok((
-            self.plan
-                .batch
-                .recompressed(header, self.plan.target.codec()),
-            bytes,
-        ))
+        let codec = self.plan.target.codec();
+        Ok((ValidBatch { header, codec }, bytes))
     }
 }
 

@@ -20,8 +20,8 @@ pub(super) struct RecordFacts {
 
 /// Validates the records of one batch in order.
 pub(super) struct RecordChecks {
-    rules: ValidationRules,
-    now: TimestampMs,
+    pub rules: ValidationRules,
+    pub now: TimestampMs,
     base_timestamp: TimestampMs,
     record_count: i32,
     next_index: i32,
@@ -29,6 +29,8 @@ pub(super) struct RecordChecks {
     /// The records without a key in a compacted topic, or with a timestamp out of range.
     rejected: Vec<i32>,
     first_bad_timestamp: Option<Box<InvalidBatch>>,
+    /// Whether `finish` has failed with `first_bad_timestamp`.
+    is_reported: bool,
 }
 
 impl RecordChecks {
@@ -42,11 +44,8 @@ impl RecordChecks {
             max_timestamp: TimestampMs(i64::MIN),
             rejected: Vec::new(),
             first_bad_timestamp: None,
+            is_reported: false,
         }
-    }
-
-    pub fn record_count(&self) -> i32 {
-        self.record_count
     }
 
     /// Whether as many records were checked as the batch declares.
@@ -103,15 +102,24 @@ impl RecordChecks {
 
     /// Call this after the last record. Returns the largest record timestamp. As in Kafka, a bad
     /// timestamp decides the error even if other records lack a key. That error has room for only
-    /// one index, so all of them go to `rejected`.
-    pub fn finish(self, rejected: &mut Vec<i32>) -> Result<TimestampMs, InvalidBatch> {
-        match (self.first_bad_timestamp, self.rejected) {
-            (Some(error), indexes) => {
-                *rejected = indexes;
-                Err(*error)
-            }
-            (None, indexes) if indexes.is_empty() => Ok(self.max_timestamp),
-            (None, indexes) => Err(InvalidBatch::NullKeys { indexes }),
+    /// one index, so `into_reported` has all of them.
+    pub fn finish(&mut self) -> Result<TimestampMs, InvalidBatch> {
+        if let Some(error) = self.first_bad_timestamp.take() {
+            self.is_reported = true;
+            return Err(*error);
+        }
+        if !self.rejected.is_empty() {
+            let indexes = std::mem::take(&mut self.rejected);
+            return Err(InvalidBatch::NullKeys { indexes });
+        }
+        Ok(self.max_timestamp)
+    }
+
+    pub fn into_reported(self) -> Vec<i32> {
+        if self.is_reported {
+            self.rejected
+        } else {
+            Vec::new()
         }
     }
 }

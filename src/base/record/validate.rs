@@ -1,13 +1,15 @@
 //! The checks that a producer's batch must pass before it is appended.
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::model::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
 use super::compressed_walk::{CompressedWalk, Walked};
 use super::compression::Codec;
 use super::crc::crc32c_append;
 use super::decompression_limits::DecompressionLimits;
-use super::header::{self, CRC_COVERS_FROM, HeaderError, RecordBatchHeader, TimestampType};
+use super::header::{
+    self, CRC_COVERS_FROM, HeaderError, ParsedHeader, RecordBatchHeader, TimestampType,
+};
 use super::invalid_batch::InvalidBatch;
 use super::record_checks::{RecordChecks, RecordFacts, check_timestamp};
 use super::records::{RecordBody, split_record};
@@ -38,23 +40,12 @@ pub struct ValidationRules {
     pub records: RecordValidation,
 }
 
-/// The idempotent producer that sent a batch, and the batch's base sequence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatchProducer {
-    pub id: ProducerId,
-    pub epoch: ProducerEpoch,
-    pub base_sequence: Sequence,
-}
-
-/// A batch that has passed validation. Its bytes stay in the request's buffer. [`ValidBatch::stamped_header`] returns the header to store
-/// in front of its records, with the fields that the broker assigns.
+/// A batch that has passed validation. Its bytes stay in the request's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidBatch {
     /// The header as it will be stored, except that the base offset and the leader epoch still have the producer's values.
     pub header: RecordBatchHeader,
     pub codec: Codec,
-    pub producer: Option<BatchProducer>,
-    pub(super) bytes: [u8; RECORD_BATCH_HEADER_BYTES],
 }
 
 impl ValidBatch {
@@ -66,18 +57,6 @@ impl ValidBatch {
         Self {
             header,
             codec: Codec::None,
-            producer: None,
-            bytes: header.to_array(),
-        }
-    }
-
-    /// The same batch with its records in another codec, which `header` describes.
-    pub(super) fn recompressed(self, header: RecordBatchHeader, codec: Codec) -> Self {
-        Self {
-            header,
-            codec,
-            bytes: header.to_array(),
-            ..self
         }
     }
 
@@ -99,15 +78,18 @@ impl ValidBatch {
             .then_some(self.header.max_timestamp)
     }
 
-    /// The header to store: it replaces the first 61 bytes of the batch.
-    pub fn stamped_header(
+    /// The header to store, with the fields that the broker assigns. It replaces the producer's.
+    #[inline]
+    pub fn stored_header(
         &self,
         base_offset: Offset,
         leader_epoch: LeaderEpoch,
-    ) -> [u8; RECORD_BATCH_HEADER_BYTES] {
-        let mut bytes = self.bytes;
-        header::stamp(&mut bytes, base_offset, leader_epoch);
-        bytes
+    ) -> RecordBatchHeader {
+        RecordBatchHeader {
+            base_offset,
+            leader_epoch,
+            ..self.header
+        }
     }
 }
 
@@ -128,17 +110,20 @@ pub fn validate(
 }
 
 /// Like [`validate`], but returns `None` if the batch needs more than `work_bytes` of work. Subtracts the work done from `work_bytes`.
+/// `header` is the result of parsing `field`.
 pub fn validate_within(
     field: &[u8],
+    header: &ParsedHeader,
     rules: ValidationRules,
     now: TimestampMs,
     work_bytes: &mut usize,
 ) -> Result<Option<ValidBatch>, InvalidBatch> {
-    if needed_bytes(field).is_none_or(|needed_bytes| needed_bytes > *work_bytes) {
+    if needed_bytes(field, header).is_none_or(|needed_bytes| needed_bytes > *work_bytes) {
         return Ok(None);
     }
+    let header = check_length(field, header, rules.batch_bytes_max)?;
     // The batch is not compressed, so the decompression limits do not matter.
-    let mut validation = Validation::begin(field, rules, DecompressionLimits::WIDEST, now)?;
+    let mut validation = Validation::of(field, header, rules, DecompressionLimits::WIDEST, now);
     let valid = validation.step(*work_bytes)?;
     *work_bytes = work_bytes.saturating_sub(validation.done_bytes);
     Ok(valid)
@@ -146,8 +131,8 @@ pub fn validate_within(
 
 /// A lower bound on the CPU cost of [`validate`], where one unit is the time to checksum one byte. It omits record headers, whose number is
 /// not known in advance. Returns `None` for a compressed batch, whose decompressed size is unknown.
-fn needed_bytes(field: &[u8]) -> Option<usize> {
-    match RecordBatchHeader::parse(field) {
+fn needed_bytes(field: &[u8], header: &ParsedHeader) -> Option<usize> {
+    match header {
         Ok(header) if header.attributes.codec() == Ok(Codec::None) => {
             let record_count = usize::try_from(header.record_count).unwrap_or(0);
             // The declared count is untrusted, and a batch cannot have more records than bytes.
@@ -168,21 +153,19 @@ const RECORD_HEADER_WORK_BYTES: usize = 16;
 /// Validates one batch in steps, so that a large batch does not block other tasks. It holds only a decoder and its buffer.
 pub struct Validation<'a> {
     field: &'a [u8],
-    rules: ValidationRules,
     bounds: DecompressionLimits,
-    now: TimestampMs,
     header: RecordBatchHeader,
+    checks: RecordChecks,
     stage: Stage<'a>,
     /// The validation work done so far, measured in checksummed bytes. Decompression is not counted.
     done_bytes: usize,
     plain_bytes: Option<usize>,
-    rejected: Vec<i32>,
 }
 
 /// After a step has failed with [`InvalidBatch::Timestamp`], the indexes of all rejected records.
 /// Empty after any other error, or if only the header was checked.
 pub fn rejected_records(validation: Validation<'_>) -> Vec<i32> {
-    validation.rejected
+    validation.checks.into_reported()
 }
 
 enum Stage<'a> {
@@ -192,15 +175,9 @@ enum Stage<'a> {
         summed_bytes: usize,
     },
     Plain {
-        batch: ValidBatch,
-        checks: RecordChecks,
         rest: &'a [u8],
     },
-    Compressed {
-        batch: ValidBatch,
-        checks: RecordChecks,
-        walk: Box<CompressedWalk<'a>>,
-    },
+    Compressed(Codec, Box<CompressedWalk<'a>>),
     Ended,
 }
 
@@ -211,22 +188,31 @@ impl<'a> Validation<'a> {
         bounds: DecompressionLimits,
         now: TimestampMs,
     ) -> Result<Self, InvalidBatch> {
-        let header = check_length(field, rules.batch_bytes_max)?;
-        let stage = Stage::Crc {
-            crc: 0,
-            summed_bytes: 0,
-        };
-        Ok(Self {
+        let header = RecordBatchHeader::parse(field);
+        let header = check_length(field, &header, rules.batch_bytes_max)?;
+        Ok(Self::of(field, header, rules, bounds, now))
+    }
+
+    #[inline]
+    fn of(
+        field: &'a [u8],
+        header: &RecordBatchHeader,
+        rules: ValidationRules,
+        bounds: DecompressionLimits,
+        now: TimestampMs,
+    ) -> Self {
+        Self {
             field,
-            rules,
             bounds,
-            now,
-            header,
-            stage,
+            header: *header,
+            checks: RecordChecks::new(header, rules, now),
+            stage: Stage::Crc {
+                crc: 0,
+                summed_bytes: 0,
+            },
             done_bytes: 0,
             plain_bytes: None,
-            rejected: Vec::new(),
-        })
+        }
     }
 
     /// The size of the records without compression, once the batch has passed. `None` if only its header was checked.
@@ -238,46 +224,16 @@ impl<'a> Validation<'a> {
     pub fn step(&mut self, work_bytes: usize) -> Result<Option<ValidBatch>, InvalidBatch> {
         match std::mem::replace(&mut self.stage, Stage::Ended) {
             Stage::Crc { crc, summed_bytes } => self.step_crc(crc, summed_bytes, work_bytes),
-            Stage::Plain {
-                batch,
-                mut checks,
-                mut rest,
-            } => match self.check_plain_records(&mut rest, &mut checks, work_bytes)? {
+            Stage::Plain { rest } => self.step_plain(rest, work_bytes),
+            Stage::Compressed(codec, mut walk) => match walk.step(&mut self.checks, work_bytes)? {
                 Walked::SoFar => {
-                    self.stage = Stage::Plain {
-                        batch,
-                        checks,
-                        rest,
-                    };
-                    Ok(None)
-                }
-                Walked::Everything if !rest.is_empty() => Err(InvalidBatch::BytesBehindRecords {
-                    record_count: batch.header.record_count,
-                    behind_bytes: rest.len(),
-                }),
-                Walked::Everything => {
-                    self.plain_bytes = Some(batch.size_bytes() - RECORD_BATCH_HEADER_BYTES);
-                    let max_timestamp = checks.finish(&mut self.rejected)?;
-                    Ok(Some(self.stamped(batch, max_timestamp)))
-                }
-            },
-            Stage::Compressed {
-                batch,
-                mut checks,
-                mut walk,
-            } => match walk.step(&mut checks, work_bytes)? {
-                Walked::SoFar => {
-                    self.stage = Stage::Compressed {
-                        batch,
-                        checks,
-                        walk,
-                    };
+                    self.stage = Stage::Compressed(codec, walk);
                     Ok(None)
                 }
                 Walked::Everything => {
-                    self.plain_bytes = Some(walk.finish(checks.record_count())?);
-                    let max_timestamp = checks.finish(&mut self.rejected)?;
-                    Ok(Some(self.stamped(batch, max_timestamp)))
+                    self.plain_bytes = Some(walk.finish(self.header.record_count)?);
+                    let max_timestamp = self.checks.finish()?;
+                    Ok(Some(self.stamped(codec, max_timestamp)))
                 }
             },
             Stage::Ended => panic!("a finished validation is not resumed"),
@@ -301,29 +257,21 @@ impl<'a> Validation<'a> {
             };
             return Ok(None);
         }
-        let batch = check_header(self.field, self.header, crc)?;
-        let rest = &self.field[RECORD_BATCH_HEADER_BYTES..];
-        let checks = RecordChecks::new(&batch.header, self.rules, self.now);
-        self.stage = match batch.codec {
-            Codec::None => Stage::Plain {
-                batch,
-                checks,
-                rest,
-            },
+        let codec = check_header(self.field, &self.header, crc)?;
+        let (rest, rules) = (&self.field[RECORD_BATCH_HEADER_BYTES..], &self.checks.rules);
+        self.stage = match codec {
+            Codec::None => Stage::Plain { rest },
             // Every record of a compacted topic must have a key, so the records are checked even in `Header` mode.
-            codec if self.rules.records == RecordValidation::Full || self.rules.is_compacted => {
-                Stage::Compressed {
-                    batch,
-                    checks,
-                    walk: Box::new(CompressedWalk::new(codec, rest, self.bounds)?),
-                }
+            _ if rules.records == RecordValidation::Full || rules.is_compacted => {
+                let walk = CompressedWalk::new(codec, rest, self.bounds)?;
+                Stage::Compressed(codec, Box::new(walk))
             }
             _ => {
                 let max_timestamp = self.header.max_timestamp;
-                if self.rules.timestamp_type == TimestampType::CreateTime {
-                    check_timestamp(max_timestamp, None, &self.rules, self.now)?;
+                if rules.timestamp_type == TimestampType::CreateTime {
+                    check_timestamp(max_timestamp, None, rules, self.checks.now)?;
                 }
-                return Ok(Some(self.stamped(batch, max_timestamp)));
+                return Ok(Some(self.stamped(codec, max_timestamp)));
             }
         };
         match work_bytes - (to - summed_bytes) {
@@ -333,21 +281,15 @@ impl<'a> Validation<'a> {
     }
 
     /// Checks records of an uncompressed batch until about `work_bytes` of work is done. Checks at least one record per call.
-    fn check_plain_records(
+    fn step_plain(
         &mut self,
-        rest: &mut &[u8],
-        checks: &mut RecordChecks,
+        mut rest: &'a [u8],
         work_bytes: usize,
-    ) -> Result<Walked, InvalidBatch> {
-        let mut done_bytes = 0;
-        let walked = loop {
-            if checks.is_done() {
-                break Walked::Everything;
-            }
-            if done_bytes > 0 && done_bytes + RECORD_WORK_BYTES > work_bytes {
-                break Walked::SoFar;
-            }
-            let body = split_record(rest).map_err(|problem| checks.refused(problem))?;
+    ) -> Result<Option<ValidBatch>, InvalidBatch> {
+        let (checks, mut done_bytes) = (&mut self.checks, 0);
+        while !checks.is_done() && (done_bytes == 0 || done_bytes + RECORD_WORK_BYTES <= work_bytes)
+        {
+            let body = split_record(&mut rest).map_err(|problem| checks.refused(problem))?;
             let record = RecordBody::parse(body).map_err(|problem| checks.refused(problem))?;
             checks.check(RecordFacts {
                 timestamp_delta: record.timestamp_delta,
@@ -355,39 +297,51 @@ impl<'a> Validation<'a> {
                 has_key: record.key.is_some(),
             })?;
             done_bytes += RECORD_WORK_BYTES + record.headers.len() * RECORD_HEADER_WORK_BYTES;
-        };
+        }
         self.done_bytes += done_bytes;
-        Ok(walked)
+        if !checks.is_done() {
+            self.stage = Stage::Plain { rest };
+            return Ok(None);
+        }
+        if !rest.is_empty() {
+            return Err(InvalidBatch::BytesBehindRecords {
+                record_count: self.header.record_count,
+                behind_bytes: rest.len(),
+            });
+        }
+        self.plain_bytes = Some(self.header.size_bytes() - RECORD_BATCH_HEADER_BYTES);
+        let max_timestamp = checks.finish()?;
+        Ok(Some(self.stamped(Codec::None, max_timestamp)))
     }
 
     /// Sets the timestamp type and the max timestamp in the batch header. If the producer sent a wrong max timestamp, it is corrected as in
     /// Kafka, because the time index depends on it.
-    fn stamped(&self, mut batch: ValidBatch, max_timestamp: TimestampMs) -> ValidBatch {
-        let timestamp_type = self.rules.timestamp_type;
+    fn stamped(&self, codec: Codec, max_timestamp: TimestampMs) -> ValidBatch {
+        let (timestamp_type, mut header) = (self.checks.rules.timestamp_type, self.header);
         let stored_max = match timestamp_type {
             TimestampType::CreateTime => max_timestamp,
-            TimestampType::LogAppendTime => self.now,
+            TimestampType::LogAppendTime => self.checks.now,
         };
-        if stored_max != batch.header.max_timestamp
-            || timestamp_type == TimestampType::LogAppendTime
-        {
-            header::stamp_timestamps(&mut batch.bytes, timestamp_type, stored_max);
-            batch.header = RecordBatchHeader::from_array(&batch.bytes)
-                .expect("stamping keeps the header valid");
+        if stored_max != header.max_timestamp || timestamp_type == TimestampType::LogAppendTime {
+            let mut bytes = header.to_array();
+            header::stamp_timestamps(&mut bytes, timestamp_type, stored_max);
+            header =
+                RecordBatchHeader::from_array(&bytes).expect("stamping keeps the header valid");
         }
-        batch
+        ValidBatch { header, codec }
     }
 }
 
-/// Parses the header, and checks that the field holds the declared length and that the batch is within `max.message.bytes`.
-pub(super) fn check_length(
+/// Checks that `field` has a header and the declared length, and that the batch is within `max.message.bytes`.
+pub(super) fn check_length<'h>(
     field: &[u8],
+    header: &'h ParsedHeader,
     batch_bytes_max: usize,
-) -> Result<RecordBatchHeader, InvalidBatch> {
+) -> Result<&'h RecordBatchHeader, InvalidBatch> {
     if field.is_empty() {
         return Err(InvalidBatch::Empty);
     }
-    let header = RecordBatchHeader::parse(field).map_err(|error| match error {
+    let header = header.as_ref().map_err(|error| match *error {
         HeaderError::TooShort { .. } => InvalidBatch::TooShort {
             field_bytes: field.len(),
         },
@@ -419,9 +373,9 @@ pub(super) fn check_length(
 /// Runs the remaining checks that need only the batch header.
 fn check_header(
     field: &[u8],
-    header: RecordBatchHeader,
+    header: &RecordBatchHeader,
     computed: u32,
-) -> Result<ValidBatch, InvalidBatch> {
+) -> Result<Codec, InvalidBatch> {
     let batch_bytes = header.size_bytes();
     // Check the CRC before anything that trusts the bytes, so that a wrong length is reported as corruption and not as a second batch.
     if computed != header.crc {
@@ -453,47 +407,32 @@ fn check_header(
         record_count,
         last_offset_delta,
         ..
-    } = header;
+    } = *header;
     if record_count < 1 || record_count - 1 != last_offset_delta {
         return Err(InvalidBatch::Count {
             record_count,
             last_offset_delta,
         });
     }
-    let producer = check_producer(&header)?;
-    let bytes = *field
-        .first_chunk()
-        .expect("a header was parsed from these bytes");
-    Ok(ValidBatch {
-        header,
-        codec,
-        producer,
-        bytes,
-    })
+    check_producer(header)?;
+    Ok(codec)
 }
 
 /// Validates the header's producer id, epoch and base sequence. Without a producer id, the epoch and the sequence are ignored: KafkaJS sends
 /// 0 for both, and librdkafka and Java send -1.
-fn check_producer(header: &RecordBatchHeader) -> Result<Option<BatchProducer>, InvalidBatch> {
+fn check_producer(header: &RecordBatchHeader) -> Result<(), InvalidBatch> {
     let RecordBatchHeader {
         producer_id: id,
         producer_epoch: epoch,
         base_sequence,
         ..
     } = *header;
-    if id == ProducerId::NONE {
-        return Ok(None);
-    }
-    if id.0 < 0 || epoch.0 < 0 || base_sequence.0 < 0 {
+    if id != ProducerId::NONE && (id.0 < 0 || epoch.0 < 0 || base_sequence.0 < 0) {
         return Err(InvalidBatch::Producer {
             id,
             epoch,
             base_sequence,
         });
     }
-    Ok(Some(BatchProducer {
-        id,
-        epoch,
-        base_sequence,
-    }))
+    Ok(())
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::hosted::token::AppendToken;
+use corelog_base::record::header::{ParsedHeader, RecordBatchHeader};
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_storage::extent::Extent;
 use corelog_storage::replicated_run::ReplicatedRun;
@@ -26,8 +27,21 @@ pub enum BatchSource {
 /// A batch that has not been validated yet.
 pub struct UncheckedBatch {
     pub records: Bytes,
+    pub header: ParsedHeader,
     pub source: BatchSource,
     pub token: AppendToken,
+}
+
+impl UncheckedBatch {
+    #[inline]
+    pub fn new(records: Bytes, source: BatchSource, token: AppendToken) -> Self {
+        Self {
+            header: RecordBatchHeader::parse(&records),
+            records,
+            source,
+            token,
+        }
+    }
 }
 
 pub enum Parked {

@@ -186,7 +186,8 @@ impl AppendToken {
         let metrics = context.metrics();
         metrics.lower_gauge(Gauge::AcksWaiting, 1);
         context.unanswered().remove(self.cost);
-        if let Some(appended_at) = self.appended_at {
+        // Like the other stages, this one has a sample for each command and not for each batch.
+        if let Some(appended_at) = self.appended_at.filter(|_| self.slot.is_last()) {
             let waited = context.clock().monotonic().since(appended_at);
             metrics.record_stage(PRODUCE, Stage::Disk, waited.as_nanos() as u64);
         }

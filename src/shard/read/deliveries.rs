@@ -1,4 +1,4 @@
-//! Reads newly visible records into the watches of consumers that keep up (`session_watch`). The
+//! Hands newly visible records to the watches of consumers that keep up (`session_watch`). The
 //! owner is awake anyway when it commits them, so the consumers' fetches need not wake it again.
 
 use std::cell::RefCell;
@@ -9,15 +9,12 @@ use crate::context::ShardContext;
 use crate::data_waiter::DataWaiter;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::DeliversRecords;
-use crate::read::empty_batches::skip_to;
 use crate::read::position::check_position;
 use crate::read::reply::{done, end_offset, nothing, uncounted_with_records};
 use crate::read_item::{ReadDone, ReadItem};
 use crate::session_watch::Watch;
-use corelog_base::model::Offset;
+use corelog_base::model::LogMark;
 use corelog_partition::fetch_waiters::WaitsForBytes;
-use corelog_storage::log::ReadPlan;
-use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::read_steps::ReadSteps;
 
 pub struct Deliveries {
@@ -39,14 +36,15 @@ impl Deliveries {
         let Some(opened) = watch.upgrade() else {
             return;
         };
-        let offset = partition.replica().visible_end(item.isolation).offset;
+        let end = partition.replica().visible_end(item.isolation);
+        let offset = end.offset;
         let at_end = ReadItem { offset, ..*item };
         if !self.can_read(partition, &at_end) {
             opened.close();
             return;
         }
         let sent_bytes = partition.traffic().sent_bytes().clone();
-        opened.open(at_end, &done(partition, nothing()), sent_bytes);
+        opened.open(at_end, end, &done(partition, nothing()), sent_bytes);
         register(partition, watch, item);
     }
 
@@ -61,33 +59,26 @@ impl Deliveries {
             && matches!(check_position(partition, item, &self.context), Ok(None))
     }
 
-    /// Reads from the item's offset to the visible end, if all of that is in memory and fits.
+    /// Takes the batches from `start`, the item's offset, to the visible end, if all of them are in
+    /// memory and fit. Returns that end too.
     fn read_to_end(
         &self,
         partition: &HostedPartition,
         item: &ReadItem,
+        start: LogMark,
         steps: &mut ReadSteps,
-    ) -> Option<(ReadDone, Offset)> {
+    ) -> Option<(ReadDone, LogMark)> {
         let replica = partition.replica();
-        let (log, end) = (replica.log(), replica.visible_end(item.isolation).offset);
-        if steps.is_used_up()
-            || !(log.local_start()..end).contains(&item.offset)
-            || !self.can_read(partition, item)
-        {
+        let (log, end) = (replica.log(), replica.visible_end(item.isolation));
+        if steps.is_used_up() || item.offset < log.start() || !self.can_read(partition, item) {
             return None;
         }
-        let wanted = Wanted {
-            offset: item.offset,
-            max_bytes: item.max_bytes,
-            first_whole: false,
-            below: end,
-        };
-        let ReadPlan::Memory { run, rest: None } = log.plan_read(wanted, None, steps) else {
-            return None;
-        };
-        if end_offset(&run) != Some(end) || skip_to(&run, end).is_some() {
-            return None;
-        }
+        let run = log.between(start, end, item.max_bytes, steps)?;
+        debug_assert_eq!(
+            end_offset(&run),
+            Some(end.offset),
+            "marks are batch boundaries"
+        );
         let run = self.context.pinned().lend_ahead(run)?;
         Some((uncounted_with_records(partition, item, run), end))
     }
@@ -100,7 +91,7 @@ impl Deliveries {
         watch: &Weak<Watch>,
         steps: &mut ReadSteps,
     ) -> Option<DataWaiter> {
-        let read = |item: &ReadItem| self.read_to_end(partition, item, steps);
+        let read = |item: &ReadItem, start| self.read_to_end(partition, item, start, steps);
         let delivered = watch.upgrade()?.deliver(read)?;
         if delivered.begins_to_expire {
             self.expiring.borrow_mut().push(watch.clone());

@@ -65,7 +65,7 @@ pub fn check_position(
     if offset >= replica.visible_end(item.isolation).offset {
         partition.check_in_contact(context)?;
     }
-    if !replica.can_answer_fetch(offset, context.clock().monotonic())
+    if !replica.can_answer_fetch(offset, || context.clock().monotonic())
         || is_in_no_tier(&replica, item, context)
     {
         return Err(PartitionError::OffsetNotAvailable);
@@ -187,7 +187,7 @@ mod tests {
                 .await;
             let can_answer = |offset| {
                 let now = shard.parts.context.clock().monotonic();
-                partition.replica().can_answer_fetch(Offset(offset), now)
+                partition.replica().can_answer_fetch(Offset(offset), || now)
             };
             let refused = shard.offsets(&partition, 0).await;
             assert!(matches!(refused, Err(PartitionError::OffsetNotAvailable)));

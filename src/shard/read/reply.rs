@@ -1,7 +1,5 @@
 //! Builds the result of a read of one partition.
 
-use smallvec::SmallVec;
-
 use crate::hosted::partition::HostedPartition;
 use crate::read::empty_batches;
 use crate::read::position::Detour;
@@ -27,11 +25,7 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
         aborted: Vec::new(),
         log_start: replica.log().start(),
         records_bytes: run.len(),
-        records: if run.is_empty() {
-            SmallVec::new()
-        } else {
-            run.into_pieces()
-        },
+        records: run.into_pieces().collect(),
         unread: Unread::default(),
         diverging_epoch: None,
         preferred_replica: None,

@@ -9,6 +9,7 @@ use crate::context::ShardContext;
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
 use crate::partition_error::PartitionError;
+use crate::write::at_once::AtOnce;
 use corelog_base::config::{self, CompressionType, TopicConfig};
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::CHECK_STEP_BYTES;
@@ -106,21 +107,21 @@ impl Checker {
         }
     }
 
-    /// Validates the batch without yielding, and subtracts the cost from `at_once_bytes`. Returns `None` if the batch needs `check_in_steps`.
+    /// Validates the batch without yielding, and subtracts the cost from `at_once`. Returns `None` if the batch needs `check_in_steps`.
     pub fn check_at_once(
         &self,
         partition: &HostedPartition,
         batch: &UncheckedBatch,
-        at_once_bytes: &mut usize,
+        at_once: &mut AtOnce,
     ) -> Result<Option<ValidBatch>, PartitionError> {
         if batch.source == BatchSource::Marker {
             return Ok(Some(ValidBatch::of_marker(&batch.records)));
         }
         if batch.source == BatchSource::Copy {
-            let Some(left_bytes) = at_once_bytes.checked_sub(batch.records.len()) else {
+            let Some(left_bytes) = at_once.left_bytes.checked_sub(batch.records.len()) else {
                 return Ok(None);
             };
-            *at_once_bytes = left_bytes;
+            at_once.left_bytes = left_bytes;
             return copied::validate(&batch.records)
                 .map(Some)
                 .map_err(PartitionError::InvalidBatch);
@@ -130,8 +131,8 @@ impl Checker {
             return Ok(None);
         }
         let rules = rules_for(&config, batch.source);
-        let now = self.context.stamping_time();
-        match validate_within(&batch.records, rules, now, at_once_bytes) {
+        let (now, left_bytes) = (at_once.stamping_time, &mut at_once.left_bytes);
+        match validate_within(&batch.records, &batch.header, rules, now, left_bytes) {
             // Only a validation in steps lists all rejected records.
             Err(InvalidBatch::Timestamp { .. }) => Ok(None),
             checked => checked.map_err(PartitionError::InvalidBatch),

@@ -20,6 +20,7 @@ use crate::hosted::table::PartitionTable;
 use crate::hosted::token::{AppendReceipt, AppendToken};
 use crate::partition_error::PartitionError;
 use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
+use crate::write::at_once::AtOnce;
 use crate::write::checker::Checker;
 use crate::write::producer_memory::{self, ProducerMemory};
 use crate::write::transaction_sync::{self, SyncChoice};
@@ -44,10 +45,6 @@ mod replicated;
 #[cfg(test)]
 mod tests;
 mod transactions;
-
-/// The most bytes of one produce request that are validated without yielding. Their CRC takes under 1 ms. A batch beyond this limit, or of
-/// unknown cost such as a compressed batch, is validated in steps. Later batches of its partition wait for it.
-const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// How long a batch of a coordinator waits for followers (Kafka's `offsets.commit.timeout.ms`).
 const OWN_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -96,7 +93,8 @@ impl Intake {
             timeout,
             sent_at,
         } = request;
-        let started = self.context.clock().monotonic();
+        let mut at_once = AtOnce::begin(&self.context);
+        let started = at_once.now;
         let metrics = self.context.metrics();
         metrics.record_stage(
             PRODUCE,
@@ -107,19 +105,14 @@ impl Intake {
 
         match ReplyGroup::open(items.len(), reply) {
             Ok(slots) => {
-                let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
                 for (item, slot) in items.into_iter().zip(slots) {
                     let token = AppendToken::new(slot, acks, started + timeout, &self.context)
                         .with_expected_end(item.expected_end)
                         .with_cost(self.context.unanswered().add(false, item.records.len()));
-                    let batch = UncheckedBatch {
-                        records: item.records,
-                        source: BatchSource::Producer,
-                        token,
-                    };
+                    let batch = UncheckedBatch::new(item.records, BatchSource::Producer, token);
                     let (id, transaction) = (item.partition, transaction.as_ref());
                     if let Some(batch) = self.held.keep_if_held(id, batch, transaction) {
-                        self.accept(id, batch, transaction, &mut at_once_bytes);
+                        self.accept(id, batch, transaction, &mut at_once);
                     }
                 }
             }
@@ -136,13 +129,14 @@ impl Intake {
         id: TopicPartition,
         batch: UncheckedBatch,
         transaction: Option<&ProducerTransaction>,
-        at_once_bytes: &mut usize,
+        at_once: &mut AtOnce,
     ) {
-        self.note_arrival(id, &batch.records);
-        match (self.admit(id, batch.token.acks()), transaction) {
-            (Ok(partition), None) => self.append_unchecked(&partition, batch, at_once_bytes),
+        let led = self.table.led(id);
+        self.note_arrival(id, led.as_deref().ok(), &batch.header, at_once.now);
+        match (self.admit_to(led, batch.token.acks()), transaction) {
+            (Ok(partition), None) => self.append_unchecked(&partition, batch, at_once),
             (Ok(partition), Some(transaction)) => {
-                self.append_in_transaction(&partition, batch, transaction, at_once_bytes)
+                self.append_in_transaction(&partition, batch, transaction, at_once)
             }
             (Err(why), _) => match self.table.get(id) {
                 Some(partition) => {
@@ -211,13 +205,8 @@ impl Intake {
             Err(why) => self.replies.refuse(token, why),
             Ok(()) if !has_memory => self.replies.refuse(token, PartitionError::TimedOut),
             Ok(()) => {
-                let batch = UncheckedBatch {
-                    records,
-                    source,
-                    token,
-                };
-                let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
-                self.append_unchecked(partition, batch, &mut at_once_bytes);
+                let batch = UncheckedBatch::new(records, source, token);
+                self.append_unchecked(partition, batch, &mut AtOnce::begin(&self.context));
             }
         }
     }
@@ -235,12 +224,16 @@ impl Intake {
         outcome
     }
 
-    /// Returns the partition if it currently accepts a producer's batch.
-    fn admit(&self, id: TopicPartition, acks: Acks) -> Result<Rc<HostedPartition>, PartitionError> {
+    /// Returns the partition if it currently accepts a producer's batch. `led` is the table's answer.
+    fn admit_to(
+        &self,
+        led: Result<Rc<HostedPartition>, PartitionError>,
+        acks: Acks,
+    ) -> Result<Rc<HostedPartition>, PartitionError> {
         if self.context.is_stopping() {
             return Err(PartitionError::Stopping);
         }
-        let partition = self.table.led(id)?;
+        let partition = led?;
         if partition.replica().leads_mirror() {
             return Err(PartitionError::MirrorReadOnly);
         }
@@ -261,16 +254,15 @@ impl Intake {
         self.checker.check_enough_replicas(partition, acks)
     }
 
-    /// Validates and appends the batch at once, or queues (parks) it. `at_once_bytes` is how much more of the request may be validated
-    /// without yielding.
+    /// Validates and appends the batch at once, or queues (parks) it.
     fn append_unchecked(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         batch: UncheckedBatch,
-        at_once_bytes: &mut usize,
+        at_once: &mut AtOnce,
     ) {
         let checked = if partition.parked().is_empty() {
-            self.checker.check_at_once(partition, &batch, at_once_bytes)
+            self.checker.check_at_once(partition, &batch, at_once)
         } else {
             Ok(None)
         };
@@ -280,6 +272,7 @@ impl Intake {
                     partition,
                     CheckedBatch::of(valid, batch.records),
                     batch.token,
+                    at_once,
                 );
                 self.make_room(partition);
             }
@@ -300,6 +293,7 @@ impl Intake {
         partition: &Rc<HostedPartition>,
         batch: CheckedBatch,
         mut token: AppendToken,
+        at_once: &AtOnce,
     ) -> bool {
         if token.is_copy() && !self.accepts_copies(partition) {
             self.replies.refuse(token, PartitionError::MirrorMismatch);
@@ -309,10 +303,7 @@ impl Intake {
             partition.parked().put_back(batch, token);
             return false;
         }
-        let (now, wall) = (
-            self.context.clock().monotonic(),
-            self.context.stamping_time(),
-        );
+        let (now, wall) = (at_once.now, at_once.stamping_time);
         let end_before = partition.replica().log().end().offset;
         if let Some(offset) = token.expected_end().filter(|&offset| offset != end_before) {
             let (start, end) = (partition.replica().log().start(), end_before);
@@ -479,6 +470,7 @@ impl Intake {
                 records,
                 source,
                 token,
+                ..
             }) = partition.parked().next_unchecked()
             {
                 let checker = &intake.checker;
@@ -486,7 +478,13 @@ impl Intake {
                 let checked = token.metered(check).await;
                 match checked {
                     Ok((batch, growth)) => {
-                        intake.append_checked(&partition, batch, token.with_growth(growth));
+                        let at_once = AtOnce::begin(&intake.context);
+                        intake.append_checked(
+                            &partition,
+                            batch,
+                            token.with_growth(growth),
+                            &at_once,
+                        );
                     }
                     Err(why) => {
                         intake.replies.refuse_unless_stored(
@@ -535,8 +533,9 @@ impl WaitingAppends for ParkedAppends {
 
     fn append(&self) {
         let Self { intake, partition } = self;
+        let at_once = AtOnce::begin(&intake.context);
         while let Some((batch, token)) = partition.parked().take_checked() {
-            if !intake.append_checked(partition, batch, token) {
+            if !intake.append_checked(partition, batch, token, &at_once) {
                 break;
             }
         }

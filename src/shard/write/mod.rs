@@ -14,6 +14,7 @@
 //! Runs on: the shard's core.
 //! After a crash: the stored high watermarks remain.
 
+mod at_once;
 mod checker;
 pub(super) mod high_watermark_saver;
 pub(super) mod index_memory;

@@ -123,7 +123,7 @@ pub fn gather(
         let within = |at: FilePosition| chunk.bytes.len().min((at.0 - chunk.position.0) as usize);
         let range = within(run.end())..within(wanted.end);
         let buffer_bytes = chunk.bytes.capacity();
-        run.push_part(chunk.bytes.narrow(range).into(), buffer_bytes);
+        run.push_part(chunk.bytes.narrow(range), buffer_bytes);
     }
     run
 }

@@ -125,9 +125,7 @@ impl BlockBuilder {
                     fields.put_u64_le(position.0);
                     fields.put_u32_le(bytes.len() as u32);
                     put(&room[..ENTRY_HEAD_BYTES]);
-                    for piece in bytes.into_pieces() {
-                        put(&piece);
-                    }
+                    bytes.slices().for_each(&mut put);
                 }
                 Entry::Revoke(partition) => {
                     fields.put_u8(REVOKE);

@@ -487,7 +487,7 @@ impl Log {
     }
 
     /// The segment's bytes that are in memory, from `start` on. Returns `None` for a compacted segment: memory holds only the original bytes.
-    fn in_memory(
+    pub(super) fn in_memory(
         &self,
         key: SegmentKey,
         start: FilePosition,
@@ -500,15 +500,15 @@ impl Log {
         }
         let pieces_max = steps.pieces_max();
         let unwritten = self.appender.chunks_from(key.segment, start);
-        let run = self.tail.with_chunks_from(key.segment, start, |cached| {
-            gather(
-                cached.chain(unwritten),
-                key.segment,
-                start..end,
-                must_reach,
-                pieces_max,
-            )
-        });
+        let in_segment = self.marks.in_segment();
+        let run = if (key.segment, start) < (in_segment.segment, in_segment.position) {
+            self.tail.with_chunks_from(key.segment, start, |cached| {
+                let chunks = cached.chain(unwritten);
+                gather(chunks, key.segment, start..end, must_reach, pieces_max)
+            })
+        } else {
+            gather(unwritten, key.segment, start..end, must_reach, pieces_max)
+        };
         if run.is_empty() {
             return None;
         }

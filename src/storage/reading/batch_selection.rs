@@ -201,7 +201,7 @@ mod tests {
 
     fn sizes(run: &ByteRun) -> Vec<u64> {
         let mut ends = vec![0];
-        for piece in run.clone().into_pieces() {
+        for piece in run.slices() {
             ends.push(ends.last().unwrap() + piece.len() as u64);
         }
         ends

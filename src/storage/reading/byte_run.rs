@@ -1,19 +1,72 @@
 //! `ByteRun`: a contiguous range (run) of a segment's bytes in memory. It refers to one or more buffer slices (pieces) without copying them.
 
+use std::ops::{Deref, Range};
+
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use corelog_base::model::FilePosition;
+use corelog_io::chunk::ChunkSlice;
 
 #[derive(Clone, Debug)]
 pub struct ByteRun {
     start: FilePosition,
     end: FilePosition,
-    pieces: SmallVec<Bytes, 4>,
+    pieces: SmallVec<Piece, 2>,
     buffer_bytes: usize,
 }
 
+/// A slice of a chunk becomes `Bytes` only when it leaves the run, because that allocates.
+#[derive(Clone, Debug)]
+pub enum Piece {
+    Chunk(ChunkSlice),
+    Bytes(Bytes),
+}
+
+impl Piece {
+    fn narrow(self, range: Range<usize>) -> Self {
+        match self {
+            _ if range == (0..self.len()) => self,
+            Self::Chunk(slice) => Self::Chunk(slice.narrow(range)),
+            Self::Bytes(bytes) => Self::Bytes(bytes.slice(range)),
+        }
+    }
+
+    #[inline]
+    fn into_bytes(self) -> Bytes {
+        match self {
+            Self::Chunk(slice) => slice.into(),
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+impl Deref for Piece {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Chunk(slice) => slice,
+            Self::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+impl From<ChunkSlice> for Piece {
+    fn from(slice: ChunkSlice) -> Self {
+        Self::Chunk(slice)
+    }
+}
+
+impl From<Bytes> for Piece {
+    fn from(bytes: Bytes) -> Self {
+        Self::Bytes(bytes)
+    }
+}
+
 impl ByteRun {
+    #[inline]
     pub fn starting_at(start: FilePosition) -> Self {
         Self {
             start,
@@ -30,7 +83,8 @@ impl ByteRun {
     }
 
     /// Like `push`, for a piece that keeps a buffer of `buffer_bytes` alive.
-    pub fn push_part(&mut self, piece: Bytes, buffer_bytes: usize) {
+    pub fn push_part(&mut self, piece: impl Into<Piece>, buffer_bytes: usize) {
+        let piece = piece.into();
         self.end = self.end.plus(piece.len() as u64);
         if !piece.is_empty() {
             self.pieces.push(piece);
@@ -48,10 +102,10 @@ impl ByteRun {
     /// release a memory reservation.
     pub fn wrap_last_piece<T: AsRef<[u8]> + Send + 'static>(
         &mut self,
-        wrap: impl FnOnce(Bytes) -> T,
+        wrap: impl FnOnce(Piece) -> T,
     ) {
-        if let Some(last) = self.pieces.last_mut() {
-            *last = Bytes::from_owner(wrap(std::mem::take(last)));
+        if let Some(last) = self.pieces.pop() {
+            self.pieces.push(Bytes::from_owner(wrap(last)).into());
         }
     }
 
@@ -92,22 +146,20 @@ impl ByteRun {
     }
 
     /// Narrows the bytes to the file positions from `start` to `end`, which must both lie within them.
-    pub fn into_range(mut self, start: FilePosition, end: FilePosition) -> Self {
+    pub fn into_range(self, start: FilePosition, end: FilePosition) -> Self {
         assert!(
             self.start <= start && start <= end && end <= self.end,
             "{start}..{end} is not in the run"
         );
         let mut skip = (start.0 - self.start.0) as usize;
         let mut take = (end.0 - start.0) as usize;
-        let mut pieces: SmallVec<Bytes, 4> = SmallVec::new();
-        for mut piece in self.pieces.drain(..) {
+        let mut pieces = SmallVec::new();
+        for piece in self.pieces {
             let front = skip.min(piece.len());
-            let _ = piece.split_to(front);
-            skip -= front;
-            piece.truncate(take);
-            take -= piece.len();
-            if !piece.is_empty() {
-                pieces.push(piece);
+            let len_bytes = take.min(piece.len() - front);
+            (skip, take) = (skip - front, take - len_bytes);
+            if len_bytes > 0 {
+                pieces.push(piece.narrow(front..front + len_bytes));
             }
         }
         Self {
@@ -132,21 +184,28 @@ impl ByteRun {
         std::mem::replace(self, rest).into_range(start, at)
     }
 
-    pub fn into_pieces(self) -> SmallVec<Bytes, 4> {
-        self.pieces
+    #[inline]
+    pub fn into_pieces(self) -> impl Iterator<Item = Bytes> {
+        self.pieces.into_iter().map(Piece::into_bytes)
+    }
+
+    pub fn slices(&self) -> impl Iterator<Item = &[u8]> {
+        self.pieces.iter().map(Piece::deref)
     }
 
     /// Returns the bytes as one buffer. Copies them only if the run has more than one piece.
     pub fn to_contiguous(&self) -> Bytes {
         match self.pieces.as_slice() {
-            [] => Bytes::new(),
-            [only] => only.clone(),
-            many => Bytes::from(many.concat()),
+            [only] => only.clone().into_bytes(),
+            _ => self.to_vec().into(),
         }
     }
 
     pub fn to_vec(&self) -> Vec<u8> {
-        self.pieces.concat()
+        let mut bytes = Vec::with_capacity(self.len());
+        self.slices()
+            .for_each(|slice| bytes.extend_from_slice(slice));
+        bytes
     }
 }
 

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
+use super::Intake;
 use crate::call::ReplyTo;
 use crate::command::{AppendDone, AppendReply, CopyItem};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
@@ -12,6 +12,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::token::AppendToken;
 use crate::partition_error::PartitionError;
 use crate::reply_group::{Complete, ReplyGroup};
+use crate::write::at_once::AtOnce;
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
@@ -36,7 +37,7 @@ impl Intake {
             }
         };
         let deadline = self.context.clock().monotonic() + timeout;
-        let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+        let mut at_once = AtOnce::begin(&self.context);
         for (item, slot) in items.into_iter().zip(slots) {
             let token = AppendToken::new(slot, Acks::All, deadline, &self.context);
             match item {
@@ -44,12 +45,8 @@ impl Intake {
                     Ok(partition) => {
                         let cost = self.context.unanswered().add(false, records.len());
                         let token = token.of_copy(base_offset).with_cost(cost);
-                        let batch = UncheckedBatch {
-                            records,
-                            source: BatchSource::Copy,
-                            token,
-                        };
-                        self.append_unchecked(&partition, batch, &mut at_once_bytes);
+                        let batch = UncheckedBatch::new(records, BatchSource::Copy, token);
+                        self.append_unchecked(&partition, batch, &mut at_once);
                     }
                     Err(why) => self.replies.refuse(token, why),
                 },

@@ -4,26 +4,29 @@ use super::Intake;
 use crate::continuing_producers::FirstBatch;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{ProducerId, TopicPartition};
-use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::header::{ParsedHeader, RecordBatchHeader};
+use corelog_io::clock::Monotonic;
 use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_partition::recovery::standing;
 use corelog_storage::producers::stored_batches::ProducerBatch;
 
 impl Intake {
     /// Notes the sequence of an unknown producer's batch, which need not be valid.
-    pub(super) fn note_arrival(&self, id: TopicPartition, records: &[u8]) {
-        let Ok(header) = RecordBatchHeader::parse(records) else {
+    pub(super) fn note_arrival(
+        &self,
+        id: TopicPartition,
+        led: Option<&HostedPartition>,
+        header: &ParsedHeader,
+        now: Monotonic,
+    ) {
+        let header = header.as_ref().ok();
+        let Some(header) = header.filter(|header| header.producer_id.is_some()) else {
             return;
         };
-        if !header.producer_id.is_some() {
-            return;
-        }
-        let Some(partition) = (self.table.get(id)).filter(|hosted| hosted.leader_epoch().is_ok())
-        else {
+        let Some(partition) = led else {
             return self.continuing.on_unnoted_arrival(id);
         };
-        if let Some(first) = first_batch(&partition, &header) {
-            let now = self.context.clock().monotonic();
+        if let Some(first) = first_batch(partition, header) {
             self.continuing.on_arrival(&first, now);
         }
     }

@@ -7,11 +7,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
+use super::Intake;
 use crate::command::ProducerTransaction;
 use crate::hosted::parked::UncheckedBatch;
 use crate::hosted::partition::HostedPartition;
 use crate::partition_error::PartitionError;
+use crate::write::at_once::AtOnce;
 use corelog_base::model::TopicPartition;
 
 /// Each held partition's batches, in arrival order.
@@ -52,9 +53,9 @@ impl Intake {
     /// Handles the held batches as if they arrived now. Does nothing unless the partition is held.
     pub fn release(self: &Rc<Self>, id: TopicPartition) {
         let queue = self.held.0.borrow_mut().remove(&id);
-        let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+        let mut at_once = AtOnce::begin(&self.context);
         for HeldBatch { batch, transaction } in queue.into_iter().flatten() {
-            self.accept(id, batch, transaction.as_ref(), &mut at_once_bytes);
+            self.accept(id, batch, transaction.as_ref(), &mut at_once);
         }
     }
 

@@ -19,6 +19,7 @@ use crate::hosted::token::{AppendReceipt, AppendToken};
 use crate::partition_error::PartitionError;
 use crate::reply_group::ReplySlot;
 use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use crate::write::at_once::AtOnce;
 use corelog_base::model::mirror::MirrorState;
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
 use corelog_base::record::{RecordBatchHeader, marker};
@@ -27,7 +28,7 @@ use corelog_partition::leader::Acks;
 use corelog_partition::producer_refusal::ProducerRefusal;
 use corelog_partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 
-use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
+use super::Intake;
 
 /// The most batches on one shard that may wait for verification by a coordinator. Further ones get a retriable error. Their bytes count
 /// towards the memory limits of their connections.
@@ -140,11 +141,10 @@ impl Intake {
         partition: &Rc<HostedPartition>,
         batch: UncheckedBatch,
         transaction: &ProducerTransaction,
-        at_once_bytes: &mut usize,
+        at_once: &mut AtOnce,
     ) {
-        let header = RecordBatchHeader::parse(&batch.records).ok();
-        let Some(header) = header.filter(is_transactional_data) else {
-            return self.append_unchecked(partition, batch, at_once_bytes);
+        let Some(header) = batch.header.ok().filter(is_transactional_data) else {
+            return self.append_unchecked(partition, batch, at_once);
         };
         let (id, epoch) = (header.producer_id, header.producer_epoch);
         let (key, verifications) = ((partition.id(), id), &self.verifications);
@@ -152,7 +152,7 @@ impl Intake {
         match guard_for(partition, id, epoch, transaction.flow) {
             Err(why) => return self.replies.refuse(batch.token, why),
             Ok(guard) if guard.verified_at.is_none() && !is_verifying => {
-                return self.append_unchecked(partition, guarded(batch, guard), at_once_bytes);
+                return self.append_unchecked(partition, guarded(batch, guard), at_once);
             }
             Ok(guard)
                 if guard.verified_at.is_some()
@@ -208,10 +208,10 @@ impl Intake {
                 let queue = waiting.get_mut(&key)?;
                 is_answered(queue.front()?).then(|| queue.pop_front())?
             };
-            let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+            let mut at_once = AtOnce::begin(&self.context);
             while let Some(answered) = next() {
                 self.verifications.waiting_count.update(|count| count - 1);
-                self.append_answered(answered, answer.clone(), &mut at_once_bytes);
+                self.append_answered(answered, answer.clone(), &mut at_once);
             }
         }
         waiting.borrow_mut().remove(&key);
@@ -221,7 +221,7 @@ impl Intake {
         self: &Rc<Self>,
         waiting: WaitingBatch,
         answer: Result<TransactionGuard, PartitionError>,
-        at_once_bytes: &mut usize,
+        at_once: &mut AtOnce,
     ) {
         let WaitingBatch {
             request,
@@ -235,7 +235,7 @@ impl Intake {
             if batch.token.is_abandoned() {
                 return Err(PartitionError::TimedOut);
             }
-            let partition = self.admit(request.partition, batch.token.acks())?;
+            let partition = self.admit_to(self.table.led(request.partition), batch.token.acks())?;
             if !partition.replica().producers().knows(id) {
                 verifications.check_no_gap(key, epoch, sequence)?;
             }
@@ -244,7 +244,7 @@ impl Intake {
         match admitted {
             Ok((partition, guard)) => {
                 verifications.refused.borrow_mut().remove(&key);
-                self.append_unchecked(&partition, guarded(batch, guard), at_once_bytes);
+                self.append_unchecked(&partition, guarded(batch, guard), at_once);
             }
             Err(why) => {
                 if !matches!(why, PartitionError::Unverified(refusal) if !refusal.is_retriable()) {

@@ -174,7 +174,9 @@ impl SessionChanges {
         let mut changes = self.lock();
         changes.poll = poll;
         // The list keeps its memory, so that the owners do not grow it again for each fetch.
-        changes.keys.drain(..).collect()
+        let keys = changes.keys.clone();
+        changes.keys.clear();
+        keys
     }
 
     /// Adds `key`. Returns the long poll of the waiting fetch, which is dangling if no fetch waits.

@@ -82,7 +82,8 @@ fn a_good_batch_passes_with_every_codec() {
                 (valid.record_count(), valid.max_timestamp()),
                 (3, TimestampMs(1002))
             );
-            assert_eq!((valid.producer, valid.log_append_time()), (None, None));
+            assert_eq!(valid.header.producer_id, ProducerId::NONE);
+            assert_eq!(valid.log_append_time(), None);
         }
     }
 }

@@ -206,6 +206,8 @@ impl SessionPartitions {
         self.activated
             .sort_unstable_by_key(|key| entries[*key].rank);
         self.activated.dedup();
+        // A request that names one partition many times may have added as many duplicates.
+        self.activated.shrink_to(2 * entries.len());
         self.selected.clone_from(&self.activated);
         let is_same_topic =
             |one: &usize, other: &usize| entries[*one].topic == entries[*other].topic;

@@ -382,11 +382,11 @@ mod tests {
                 epoch: LeaderEpoch(5),
             }),
             preferred_read_replica: Some(NodeId(3)),
-            records: smallvec::smallvec![
+            records: SmallVec::from([
                 Bytes::from_static(b"first slice, "),
                 Bytes::new(),
                 Bytes::from(vec![b'x'; 300]),
-            ],
+            ]),
         };
         let named = |name: &'static str, partitions| FetchedTopic {
             name: StrBytes::from_static_str(name),

@@ -7,6 +7,7 @@ use crate::read_item::{ReadDone, ReadItem};
 use crate::session_watch::{NewsSize, SessionChanges, Watch, is_quiet_at, take_news};
 use crate::test_shard::TestShard;
 use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 const ROOM: NewsSize = NewsSize {
     bytes: 1 << 20,
@@ -80,6 +81,26 @@ fn a_watch_delivers_each_record_once_and_continues_after_it() {
         }
         let traffic = shard.parts.table.traffic().sample()[0].1;
         assert_eq!([traffic.bytes_in, traffic.bytes_out], [taken_bytes; 2]);
+    });
+}
+
+#[test]
+fn a_watch_continues_in_a_new_segment_unless_its_records_span_two() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[("segment.bytes", "1048576")]).await;
+        let consumer = Consumer::new(&shard, &partition, 8 << 20);
+        let produce = || shard.produce(&partition, TestShard::LARGE_BYTES);
+        for offset in 0..3 {
+            produce().await.unwrap();
+            let records = consumer.take(offset).unwrap().records.concat();
+            let header = RecordBatchHeader::parse(&records).unwrap();
+            assert!(header.base_offset == Offset(offset) && header.crc_fits(&records));
+        }
+        assert_eq!(partition.replica().log().segment_count(), 3);
+        for _ in 0..2 {
+            produce().await.unwrap();
+        }
+        assert!(consumer.take(3).is_none());
     });
 }
 

@@ -18,6 +18,7 @@ use super::measured_load::MeasuredLoad;
 use crate::commands::capture::load_file_text;
 use crate::input::text_file;
 use crate::kafka::compression::Compression;
+use crate::output::plural::counted;
 use crate::setup::load_file::{LoadFile, NAME_IN_CAPTURE};
 
 const PARTITIONS_MAX: u32 = 1_000_000;
@@ -84,6 +85,7 @@ impl CapturedLoad {
             Some(file) => missing_ratio(file).filter(|_| flags.compression_ratio.is_none()),
             None => changed_load_file(&path, &capture),
         });
+        warnings.extend(file.as_ref().and_then(assumed_producers));
         warnings.extend(gaps(&capture, file.as_ref(), flags, record_bytes));
         if !has_records && !has_bytes {
             warnings.insert(0, "The capture saw no traffic. Capture at a busy time, or set --ingest, which all partitions then share.".to_owned());
@@ -208,6 +210,16 @@ fn missing_ratio(file: &LoadFile) -> Option<String> {
         .find(|topic| topic.codec() != Compression::None && topic.compression_ratio.is_none())?;
     Some(format!(
         "The plan counts no saving for compressed topics without a compressionRatio, such as {}.",
+        topic.name
+    ))
+}
+
+fn assumed_producers(file: &LoadFile) -> Option<String> {
+    let mut topics = file.topics.iter();
+    let topic = topics.find(|topic| topic.lingers_with_assumed_producers())?;
+    Some(format!(
+        "The plan assumes {} for {}. More producers fill smaller requests within linger.ms, so set producers.",
+        counted(topic.producers() as u64, "producer"),
         topic.name
     ))
 }

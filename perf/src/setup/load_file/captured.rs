@@ -186,8 +186,22 @@ impl LoadTopic {
         number.filter(|number: &f64| number.is_finite() && *number >= 0.0)
     }
 
-    /// The records that a producer collects while its first one lingers.
+    /// Whether the predicted requests depend on a producer count that the file does not give.
+    pub fn lingers_with_assumed_producers(&self) -> bool {
+        self.lacks_producers() && self.producer_number("linger.ms").is_some()
+    }
+
+    fn lacks_producers(&self) -> bool {
+        self.measured.is_none() && self.producers.is_none()
+    }
+
+    /// The records that a producer collects while its first one lingers. If the file does not
+    /// describe the producers, each broker gets a request of the size that the flags assume.
     fn lingering_records(&self) -> f64 {
+        if self.lacks_producers() && !self.lingers_with_assumed_producers() {
+            let per_request = BATCH_BYTES as f64 * self.ratio() / self.message_bytes();
+            return per_request.max(1.0) * f64::from(self.replicas());
+        }
         let linger_ms = self.producer_number("linger.ms").unwrap_or(LINGER_MS);
         1.0 + self.records_per_s() / self.producers() * linger_ms / 1e3
     }

@@ -66,7 +66,8 @@ fn each_topic_is_sized_with_its_own_rate_replicas_retention_and_readers() {
         estimate.demand.consumers_per_group.as_ref().unwrap().value,
         6
     );
-    let space = 3.0 * 20e6 * 604_800.0 + 2.0 * 20e6 * 43_200.0 + 3.0 * 100e9;
+    // The batches of orders have four records, and so 4 % of framing.
+    let space = 3.0 * 20e6 * 1.04 * 604_800.0 + 2.0 * 20e6 * 43_200.0 + 3.0 * 100e9;
     assert_needs(&estimate, Resource::DiskSpace, space, 0.05);
     assert_needs(
         &estimate,
@@ -109,6 +110,30 @@ fn one_topic_needs_what_the_same_flags_need() {
             0.02,
         );
     }
+}
+
+#[test]
+fn a_topic_without_producers_has_the_requests_of_the_same_flags() {
+    for (rate, keys) in [
+        ("100MB/s", "uniform"),
+        ("1MB/s", "uniform"),
+        ("100MB/s", "none"),
+    ] {
+        let file = size(&format!(
+            "topics: [{{name: a, rate: {rate}, messageSize: 1KB, partitions: 100, keys: {keys}, \
+             readers: 3, retention: 1h, consumers: 60}}]"
+        ));
+        let flags = estimate_of(&format!(
+            "--ingest {rate} --message-size 1KB --partitions 100 --keys {keys} --readers 3 \
+             --retention 1h --consumers 60 --disk-space 20TB"
+        ));
+        assert_eq!(file.answer.brokers, flags.answer.brokers, "{rate} {keys}");
+        let cpu = constraint(&flags, Resource::Cpu).cluster_needs;
+        assert_needs(&file, Resource::Cpu, cpu, 0.05);
+    }
+    let lingering =
+        "topics: [{name: a, rate: 100MB/s, partitions: 9, producerConfig: linger.ms=50}]";
+    assert!(warns(&size(lingering), "assumes 4 producers for a"));
 }
 
 #[test]

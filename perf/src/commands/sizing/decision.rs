@@ -11,6 +11,9 @@ use super::outcome::{Side, Sides, Sizing};
 use super::ranking_text::money;
 use crate::output::plural::counted;
 
+/// Costs that differ by at most this share of the higher one are the same.
+const SAME_COST_SHARE_MAX: f64 = 0.01;
+
 /// One side's cheapest cluster.
 struct Plan<'a> {
     name: &'a str,
@@ -58,6 +61,12 @@ impl<'a> Plan<'a> {
         cost.unwrap_or(self.brokers())
     }
 
+    fn has_same_expense(&self, other: &Self) -> bool {
+        let (own, others) = (self.expense(), other.expense());
+        let share = self.price.as_ref().map_or(0.0, |_| SAME_COST_SHARE_MAX);
+        own.abs_diff(others) as f64 <= share * own.max(others) as f64
+    }
+
     fn shown_expense(&self) -> String {
         match &self.price {
             Some(price) => format!("{} per month", price.shown),
@@ -102,14 +111,22 @@ fn choice(sides: &Sides) -> Option<String> {
                 only.shown_expense()
             )
         }
-        (Some(one), Some(other)) if one.expense() == other.expense() => {
+        (Some(one), Some(other)) if one.has_same_expense(&other) => {
             let verb = if one.price.is_some() { "cost" } else { "need" };
             let reason = if one.limit() == other.limit() {
                 format!(", because {} is the limit", one.limit())
             } else {
                 String::new()
             };
-            format!("Both {verb} the same, {}{reason}.", one.shown_expense())
+            let about = if one.expense() == other.expense() {
+                ""
+            } else {
+                "about "
+            };
+            format!(
+                "Both {verb} the same, {about}{}{reason}.",
+                one.shown_expense()
+            )
         }
         (Some(one), Some(other)) => {
             let mut plans = [one, other];

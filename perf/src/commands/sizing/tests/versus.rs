@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::reports::write;
 use super::saturation::saturated;
-use super::{sized, words};
+use super::{Sizing, sized, words};
 
 /// Writes a `versus` report with the cases `small` and `large`. In `large`, every cluster is ten times as fast.
 fn write_series(directory: &Path, sides: &[(&str, f64)]) {
@@ -144,6 +144,30 @@ fn the_answer_opens_with_the_cheaper_side_or_with_the_limit_that_both_share() {
             answer.starts_with(parts[0]) && answer.contains(parts[1]),
             "{answer}"
         );
+    }
+}
+
+#[test]
+fn costs_within_one_percent_are_the_same() {
+    let directory = tempfile::tempdir().unwrap();
+    write_series(directory.path(), &[("kafka", 300.0), ("corelog", 600.0)]);
+    let list = directory.path().join("machines.csv");
+    std::fs::write(&list, "name,cores,memory,disk_space,disk_rate,nic,price_per_month\nm1,64,256GB,100TB,2GB/s,100MB/s,$1000\n").unwrap();
+    let (from, list) = (directory.path().display(), list.display());
+    let flags = format!("--from {from} --ingest 100MB/s --retention 1h --machines {list}");
+    for (factor, start) in [
+        (1.009, "Both cost the same, about $"),
+        (1.02, "corelog costs $"),
+    ] {
+        let Ok(Sizing::Sides(mut sides)) = sized(&words(&flags)) else {
+            panic!("no sides");
+        };
+        let Sizing::Machines(ranking) = &mut sides.sides[0].sizing else {
+            panic!("no ranking");
+        };
+        ranking.ranked[0].cost_per_month.total *= factor;
+        let answer = Sizing::Sides(sides).answer(Columns::WIDE);
+        assert!(answer.starts_with(start), "{answer}");
     }
 }
 

@@ -73,11 +73,11 @@ impl Report {
         };
         if self.failed_conditions.is_empty() && !conditions.is_empty() {
             let note = |step: &StepReport| {
-                Some(format!(
-                    "at {}, {}. That alone fails only --fail-on unsustainable",
-                    step.rate,
-                    step.broker_failure()?
-                ))
+                let failure = step.broker_failure().map(|failure| {
+                    format!("{failure}. That alone fails only --fail-on unsustainable")
+                });
+                let text = failure.or_else(|| step.unmeasured_broker())?;
+                Some(format!("at {}, {text}", step.rate))
             };
             self.condition_notes = self.steps.iter().filter_map(note).collect();
         }
@@ -160,9 +160,15 @@ impl StepReport {
                 "the clients lost their connections to a broker{stop}"
             ));
         }
-        let is_gone = |broker: &&BrokerUse| broker.in_sum && broker.not_measured.is_some();
+        let is_gone = |broker: &&BrokerUse| broker.in_sum && broker.stopped;
         let gone = self.cpu.brokers.iter().find(is_gone)?;
         Some(format!("a broker ({}) stopped or restarted", gone.source))
+    }
+
+    fn unmeasured_broker(&self) -> Option<String> {
+        let mut brokers = self.cpu.brokers.iter().filter(|broker| broker.in_sum);
+        let reason = brokers.find_map(|broker| broker.not_measured.as_ref())?;
+        Some(format!("a broker was not measured: {reason}"))
     }
 
     /// A sustainable step proves its offered rate, although its window may miss a last batch.
@@ -222,6 +228,7 @@ mod tests {
                 report.steps[1].cpu.brokers = vec![super::BrokerUse {
                     in_sum: true,
                     not_measured,
+                    stopped: true,
                     ..Default::default()
                 }];
             },
@@ -240,6 +247,19 @@ mod tests {
             report.steps[1].resent = [("NOT_LEADER_OR_FOLLOWER".to_owned(), 9)].into()
         };
         assert_eq!(failed("unsustainable", moved_leader), [""; 0]);
+    }
+
+    #[test]
+    fn a_metrics_page_that_timed_out_is_only_a_note() {
+        let mut report = sample::report().0;
+        report.steps[1].cpu.brokers = vec![super::BrokerUse {
+            in_sum: true,
+            not_measured: Some("timeout".to_owned()),
+            ..Default::default()
+        }];
+        let report = report.with_conditions(&[super::FailOn::Unsustainable]);
+        assert_eq!(report.failed_conditions, [""; 0]);
+        assert!(report.condition_notes[0].ends_with("not measured: timeout"));
     }
 
     #[test]

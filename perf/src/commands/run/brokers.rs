@@ -62,7 +62,39 @@ pub struct Reading {
     pub source: String,
     pub is_on_this_machine: bool,
     pub in_sum: bool,
-    used: Result<Used, String>,
+    used: Result<Used, NotMeasured>,
+}
+
+/// Why a broker's resource use is unknown.
+#[derive(Clone)]
+pub struct NotMeasured {
+    pub reason: String,
+    /// False if only its metrics page was slow or bad.
+    pub has_stopped: bool,
+}
+
+impl NotMeasured {
+    fn stopped(reason: impl ToString) -> Self {
+        Self {
+            reason: reason.to_string(),
+            has_stopped: true,
+        }
+    }
+}
+
+impl From<MetricsError> for NotMeasured {
+    fn from(error: MetricsError) -> Self {
+        Self {
+            reason: error.to_string(),
+            has_stopped: matches!(
+                error,
+                MetricsError::NoPage {
+                    is_refused: true,
+                    ..
+                }
+            ),
+        }
+    }
 }
 
 enum Used {
@@ -151,12 +183,12 @@ impl Broker {
                 let again = || CpuSnapshot::take(pid_listening_on((*address)?)?).ok();
                 let used = CpuSnapshot::take(*pid).or_else(|error| again().ok_or(error));
                 let pid = used.as_ref().map_or(*pid, CpuSnapshot::pid);
-                let used = used.map(Used::Process).map_err(|error| error.to_string());
+                let used = used.map(Used::Process).map_err(NotMeasured::stopped);
                 (format!("process {}", pid.0), used)
             }
             Source::Page(url) => {
                 let used = url.scrape(&security()).map(Used::Page);
-                (url.to_string(), used.map_err(|error| error.to_string()))
+                (url.to_string(), used.map_err(NotMeasured::from))
             }
         };
         Reading {
@@ -170,9 +202,14 @@ impl Broker {
 
 impl Reading {
     /// Returns the broker's resource use since `earlier`, or the reason why it is unknown.
-    pub fn since(&self, earlier: &Self) -> Result<CpuUse, String> {
-        let restarted = || "it restarted during the measurement".to_owned();
-        match (self.used.as_ref()?, earlier.used.as_ref()?) {
+    pub fn since(&self, earlier: &Self) -> Result<CpuUse, NotMeasured> {
+        let restarted = || NotMeasured::stopped("it restarted during the measurement");
+        let both = match (&self.used, &earlier.used) {
+            (Ok(now), Ok(before)) => (now, before),
+            (_, Err(gap)) if gap.has_stopped => return Err(gap.clone()),
+            (Err(gap), _) | (_, Err(gap)) => return Err(gap.clone()),
+        };
+        match both {
             (Used::Process(now), Used::Process(before)) => now
                 .is_of_same_process(before)
                 .then(|| now.since(before))
@@ -306,6 +343,24 @@ mod tests {
             in_sum(Brokers::find(&flags, &closed_address.to_string(), &[])),
             [true]
         );
+    }
+
+    #[test]
+    fn a_refused_scrape_is_a_stopped_broker_and_a_timeout_is_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/metrics", listener.local_addr().unwrap());
+        let broker = Broker {
+            source: Source::Page(url.parse().unwrap()),
+            is_on_this_machine: true,
+            in_sum: true,
+        };
+        let silent = broker.read();
+        drop(listener);
+        let refused = broker.read();
+        let has_stopped =
+            |now: &Reading, before| now.since(before).is_err_and(|gap| gap.has_stopped);
+        assert!(!has_stopped(&silent, &silent));
+        assert!(has_stopped(&refused, &silent) && has_stopped(&silent, &refused));
     }
 
     #[test]

@@ -48,12 +48,13 @@ impl Meter {
             }
             let (used, not_measured) = match used {
                 Ok(used) => (Some(used), None),
-                Err(reason) => (None, Some(reason)),
+                Err(gap) => (None, Some(gap)),
             };
             brokers.push(BrokerUse {
                 source: now.source.clone(),
                 in_sum: now.in_sum,
-                not_measured,
+                stopped: not_measured.as_ref().is_some_and(|gap| gap.has_stopped),
+                not_measured: not_measured.map(|gap| gap.reason),
                 used,
             });
         }

@@ -10,10 +10,11 @@ mod machine;
 pub use self::machine::BrokerMachine;
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::str::FromStr;
 use std::time::Duration;
 
-use corelog_client::security::{HttpClient, HttpUrl, Security, UrlError};
+use corelog_client::security::{HttpClient, HttpError, HttpUrl, Security, UrlError};
 use ureq::http::{Request, StatusCode};
 
 use self::exposition::{Sample, samples};
@@ -63,7 +64,12 @@ pub enum MetricsError {
     #[error(transparent)]
     Url(#[from] UrlError),
     #[error("cannot read metrics from {url}: {reason}")]
-    NoPage { url: String, reason: String },
+    NoPage {
+        url: String,
+        reason: String,
+        /// Whether nothing listens at the URL.
+        is_refused: bool,
+    },
     #[error("{url} does not export process_cpu_seconds_total")]
     NoCpu { url: String },
 }
@@ -147,6 +153,11 @@ impl MetricsUrl {
         self.get(security).map_err(|error| MetricsError::NoPage {
             url: self.to_string(),
             reason: error.to_string(),
+            is_refused: matches!(
+                error.downcast_ref(),
+                Some(HttpError::Transport(ureq::Error::Io(cause)))
+                    if cause.kind() == ErrorKind::ConnectionRefused
+            ),
         })
     }
 

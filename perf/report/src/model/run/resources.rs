@@ -32,6 +32,9 @@ pub struct BrokerUse {
     /// The reason why `used` is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_measured: Option<String>,
+    /// Whether that reason is that the broker stopped or restarted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     #[serde(flatten)]
     pub used: Option<CpuUse>,
 }

@@ -187,8 +187,7 @@ impl Summary {
                 _ => {}
             }
             details.push(line);
-            let named = |warning| format!("{}: {warning}", side.name);
-            warnings.extend(summary.warnings.iter().map(named));
+            warnings.push((side.name.as_str(), summary.warnings));
         }
         if !sides.other_cases.is_empty() {
             details.push(format!(
@@ -200,9 +199,26 @@ impl Summary {
         Self {
             headline,
             details,
-            warnings,
+            warnings: merged_warnings(&warnings),
         }
     }
+}
+
+/// The warnings that all sides share, and then one of each side in turn, because only the first
+/// few fit the screen.
+pub(super) fn merged_warnings(sides: &[(&str, Vec<String>)]) -> Vec<String> {
+    let is_shared = |line: &&String| sides.iter().all(|(_, lines)| lines.contains(line));
+    let mut own = Vec::new();
+    for (name, lines) in sides {
+        let lines = lines.iter().filter(|line| !is_shared(line));
+        own.extend(lines.map(|line| format!("{name}: {line}")).enumerate());
+    }
+    own.sort_by_key(|(turn, _)| *turn);
+    let of_first = sides.iter().take(1).flat_map(|(_, lines)| lines);
+    let shared = of_first.filter(is_shared).cloned();
+    shared
+        .chain(own.into_iter().map(|(_, line)| line))
+        .collect()
 }
 
 /// A compact summary of the 1 GB/s sizing example (`size --reference`), to print among other results: two broker counts and only the first warning.

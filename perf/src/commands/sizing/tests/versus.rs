@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::reports::write;
 use super::saturation::saturated;
 use super::{Sizing, sized, words};
+use crate::commands::sizing::summary::merged_warnings;
 
 /// Writes a `versus` report with the cases `small` and `large`. In `large`, every cluster is ten times as fast.
 fn write_series(directory: &Path, sides: &[(&str, f64)]) {
@@ -194,5 +195,15 @@ fn a_plan_has_the_rate_at_which_the_latency_target_held() {
         rate(target, Value::Null)
             .unwrap_err()
             .contains("even 1 MB/s failed")
+    );
+}
+
+#[test]
+fn shared_warnings_come_once_and_the_sides_take_turns_with_the_rest() {
+    let sides = [("a", ["1", "both", "2"]), ("b", ["both", "3", "4"])];
+    let sides = sides.map(|(name, lines)| (name, lines.map(str::to_owned).to_vec()));
+    assert_eq!(
+        merged_warnings(&sides),
+        ["both", "a: 1", "b: 3", "a: 2", "b: 4"]
     );
 }

@@ -85,6 +85,9 @@ impl CapturedLoad {
             Some(file) => missing_ratio(file).filter(|_| flags.compression_ratio.is_none()),
             None => changed_load_file(&path, &capture),
         });
+        if flags.compression_ratio.is_none() && flags.batch_bytes.is_none() {
+            warnings.extend(file.as_ref().and_then(ratio_of_small_batches));
+        }
         warnings.extend(file.as_ref().and_then(assumed_producers));
         warnings.extend(gaps(&capture, file.as_ref(), flags, record_bytes));
         if !has_records && !has_bytes {
@@ -211,6 +214,19 @@ fn missing_ratio(file: &LoadFile) -> Option<String> {
     Some(format!(
         "The plan counts no saving for compressed topics without a compressionRatio, such as {}.",
         topic.name
+    ))
+}
+
+/// A codec finds repetitions only within a batch. Names the busiest such topic.
+fn ratio_of_small_batches(file: &LoadFile) -> Option<String> {
+    let topics = file.topics.iter();
+    let (topic, batch_bytes) = topics
+        .filter_map(|topic| Some((topic, topic.small_compressed_batch_bytes()?)))
+        .max_by_key(|(topic, _)| topic.bytes_per_s() as u64)?;
+    Some(format!(
+        "The batches of {} have only {}, which may compress far less than its compressionRatio. Measure the ratio with such batches.",
+        topic.name,
+        bytes(batch_bytes)
     ))
 }
 

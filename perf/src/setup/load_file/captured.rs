@@ -15,6 +15,8 @@ use crate::input::settings_file::Switch;
 use crate::load::keys::{KEY_COUNT_DEFAULT, KeyDistributor, ZIPF_EXPONENT_DEFAULT};
 use crate::load::producer::batch_limit::RECORD_OVERHEAD_BYTES;
 
+/// Batches with less payload compress clearly worse than full ones.
+const COMPRESSIBLE_BATCH_BYTES_MIN: f64 = BATCH_BYTES as f64 / 2.0;
 /// The Java producer's default.
 const LINGER_MS: f64 = 5.0;
 
@@ -152,6 +154,13 @@ impl LoadTopic {
             idempotent_producers: self.producers.map(|count| count.0 as usize),
             ..Traffic::default()
         }
+    }
+
+    /// The payload of the predicted batch, if that is too small to trust the written ratio.
+    pub fn small_compressed_batch_bytes(&self) -> Option<f64> {
+        let has_ratio = self.measured.is_none() && self.ratio() > 1.0 && self.records_per_s() > 0.0;
+        let bytes = self.records_per_batch() * self.message_bytes();
+        (has_ratio && bytes < COMPRESSIBLE_BATCH_BYTES_MIN).then_some(bytes)
     }
 
     /// Without a ratio, no saving is planned.

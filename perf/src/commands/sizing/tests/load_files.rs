@@ -240,3 +240,12 @@ fn the_load_file_of_a_capture_is_sized_as_the_capture_is_and_a_change_is_noticed
     assert!(!warns(&of_capture, "differs"));
     assert!(warns(&of_directory(&text.replace("25h", "1h")), "differs"));
 }
+
+#[test]
+fn a_written_ratio_for_small_batches_has_a_warning() {
+    let keyed = "topics: [{name: a, rate: 100MB/s, partitions: 1000, keys: uniform, \
+                 compression: lz4, compressionRatio: 4}]";
+    let warning = "may compress far less";
+    assert!(warns(&size(keyed), warning));
+    assert!(!warns(&size(&keyed.replace("uniform", "none")), warning));
+}

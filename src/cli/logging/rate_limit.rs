@@ -22,6 +22,9 @@ const WARNING_BURST: u32 = 10;
 /// Errors get a larger burst than warnings, because they name the partitions and files that an operator must repair.
 const ERROR_BURST: u32 = 50;
 
+/// The `name:` of a statement whose lines are the only record of a loss. It must limit its own rate.
+const NEVER_SUPPRESSED: &str = "never_suppressed";
+
 /// The `tracing` layer that suppresses repeated lines. Clones share their state, which has at most one entry per logging statement in the program.
 #[derive(Clone, Default)]
 pub(super) struct RateLimit(Arc<Mutex<HashMap<Identifier, Statement>>>);
@@ -77,6 +80,7 @@ impl<S: Subscriber> Layer<S> for RateLimit {
         let level = *metadata.level();
         let burst = match level {
             _ if metadata.target() == module_path!() => return true,
+            _ if metadata.name() == NEVER_SUPPRESSED => return true,
             Level::ERROR => ERROR_BURST,
             Level::WARN => WARNING_BURST,
             _ => return true,
@@ -154,6 +158,16 @@ mod tests {
             )
         };
         assert_eq!(lines[10..], [summary(990), summary(1_000)]);
+    }
+
+    #[test]
+    fn every_line_of_an_exempt_statement_is_logged() {
+        let lines = logged_by(|_| {
+            for offset in 0..1_000 {
+                tracing::error!(name: "never_suppressed", offset, "dropped");
+            }
+        });
+        assert_eq!(lines.len(), 1_000);
     }
 
     #[test]

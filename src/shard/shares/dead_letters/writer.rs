@@ -134,7 +134,9 @@ impl DeadLetterWriter {
             _ => run[0].offset.to_string(),
         });
         let source = share.partition();
+        // The name exempts the line from the log's rate limit. `DROP_PAUSE` limits it instead.
         tracing::error!(
+            name: "never_suppressed",
             group = %share.group(),
             topic = %source.topic(),
             partition = %source.id().partition,

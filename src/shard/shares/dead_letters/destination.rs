@@ -5,7 +5,9 @@ use crate::context::ShardContext;
 use crate::partition_error::PartitionError;
 use corelog_base::config::share_settings::{DEAD_LETTER_ENABLE, DeadLetterRules};
 use corelog_base::model::{PartitionIndex, TopicPartition};
-use corelog_controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
+use corelog_controller::{
+    ControllerCommand, CreateTopicError, LayoutError, NewTopic, NewTopicLayout,
+};
 use corelog_io::semaphore::Semaphore;
 use corelog_peer::shard_call::BATCH_BYTES_MAX;
 
@@ -102,9 +104,17 @@ async fn create(context: &ShardContext, name: &str) -> Result<(), Obstacle> {
     let mut results = results.map_err(|gone| Obstacle::NotCreatedYet(gone.to_string()))?;
     match results.remove(0) {
         Ok(_) | Err(CreateTopicError::Exists(_) | CreateTopicError::NotFollowed(_)) => Ok(()),
-        Err(
-            error @ (CreateTopicError::NotStored(_) | CreateTopicError::CoordinatorAway { .. }),
-        ) => Err(Obstacle::NotCreatedYet(error.to_string())),
-        Err(error) => Err(Obstacle::NotCreated(error.to_string())),
+        Err(error) => Err(obstacle_of(&error)),
+    }
+}
+
+pub(super) fn obstacle_of(error: &CreateTopicError) -> Obstacle {
+    match error {
+        CreateTopicError::NotStored(_)
+        | CreateTopicError::CoordinatorAway { .. }
+        | CreateTopicError::Layout(LayoutError::AllFenced) => {
+            Obstacle::NotCreatedYet(error.to_string())
+        }
+        _ => Obstacle::NotCreated(error.to_string()),
     }
 }

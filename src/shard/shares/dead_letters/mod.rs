@@ -53,11 +53,37 @@ impl Obstacle {
             | Self::NotEnabled
             | Self::TooLarge
             | Self::Refused(_) => true,
-            Self::Unreadable(error) => matches!(error, PartitionError::Read(_)),
+            Self::Unreadable(error) => {
+                matches!(error, PartitionError::Read(read) if read.shortage().is_none())
+            }
             Self::NotConfigured
             | Self::NotCreatedYet(_)
             | Self::NotReadYet
             | Self::NotAppended(_) => false,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use corelog_controller::LayoutError;
+    use corelog_io::disk::DiskError;
+    use corelog_storage::reading::reader::ReadError;
+
+    #[test]
+    fn a_read_that_lacks_a_file_descriptor_is_no_permanent_obstacle() {
+        let error = ReadError::Disk(DiskError::no_descriptor(Path::new("segment")));
+        assert!(!Obstacle::Unreadable(PartitionError::Read(Arc::new(error))).is_permanent());
+    }
+
+    #[test]
+    fn fenced_brokers_are_no_permanent_obstacle_to_creating_the_topic() {
+        let is_permanent =
+            |error: LayoutError| destination::obstacle_of(&error.into()).is_permanent();
+        assert!(!is_permanent(LayoutError::AllFenced));
+        assert!(is_permanent(LayoutError::TooManyPartitions));
     }
 }

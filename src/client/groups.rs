@@ -26,7 +26,7 @@ use corelog_base::protocol::own_tags::HOLDS_UP_REBALANCE;
 
 use super::cluster::Cluster;
 use super::connection::Connection;
-use super::consumer_protocol::{PROTOCOL_TYPE, decode_assignment};
+use super::consumer_protocol::{PROTOCOL_TYPE, decode_assignment, decode_subscription};
 use super::error::{ClientError, ErrorCode};
 use super::metadata::{Broker, TopicPartition, by_topic, text, topic_name};
 use super::response_shapes::supported_api;
@@ -80,6 +80,8 @@ pub struct GroupMember {
     pub client_id: String,
     pub host: String,
     pub assigned: Vec<TopicPartition>,
+    /// The subscribed topics. A classic group does not report them during a rebalance.
+    pub subscribed: Vec<String>,
 }
 
 /// The member id and generation with which offsets are committed. An empty group also accepts commits from a non-member.
@@ -405,6 +407,9 @@ impl Group {
                 true => decode_assignment(&member.member_assignment).unwrap_or_default(),
                 false => Vec::new(),
             },
+            subscribed: (decode_subscription(&member.member_metadata).ok())
+                .filter(|_| consumes)
+                .unwrap_or_default(),
         };
         Self {
             group: group.group_id.to_string(),
@@ -432,6 +437,12 @@ impl Group {
             client_id: member.client_id.to_string(),
             host: member.client_host.to_string(),
             assigned: partitions(&member.assignment),
+            subscribed: Vec::from_iter(
+                member
+                    .subscribed_topic_names
+                    .iter()
+                    .map(|name| name.to_string()),
+            ),
         });
         Self {
             group: group.group_id.to_string(),

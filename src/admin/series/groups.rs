@@ -189,7 +189,9 @@ impl TopicProgress {
         if !self.is_shared {
             return Some(Backlog::of_consumers(stored.map(|at| at.offset), log));
         }
-        let start = stored?;
+        let Some(start) = stored else {
+            return Backlog::without_share_start(!self.offsets.is_empty(), log);
+        };
         let record_count = log.end.since(start.offset) - start.finished_count;
         Some(Backlog::starting_at(start.offset, record_count, log))
     }

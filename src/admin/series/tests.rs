@@ -193,6 +193,17 @@ fn partitions_without_a_commit_count_and_those_that_a_share_group_never_fetched_
 }
 
 #[test]
+fn a_partition_that_is_added_to_a_share_groups_topic_counts_from_its_log_start() {
+    let mut samples = vec![coordinating("shared", &[(id(1, 0), 7)])];
+    samples[0].groups[0].is_share_group = true;
+    samples.extend([id(1, 0), id(1, 1)].map(|id| hosting(id, Some(10))));
+    assert_eq!(
+        lines(&page(samples, 100), "corelog_consumer_group_lag_records"),
+        [r#"{group="shared",topic="a"} 11"#]
+    );
+}
+
+#[test]
 fn a_group_that_does_not_fit_is_omitted_whole_and_hides_no_other() {
     let samples = vec![
         coordinating("z", &[]),

@@ -75,7 +75,7 @@ impl MemberLag {
 impl Lags {
     /// The partitions in order, without their members.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (&TopicPartition, PartitionLag)> {
-        self.0.iter().map(|(name, row)| {
+        self.rows.iter().map(|(name, row)| {
             let lag = PartitionLag {
                 topic: name.topic.clone(),
                 partition: name.partition,

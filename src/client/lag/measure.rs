@@ -33,6 +33,9 @@ pub trait Leaders {
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     offsets: BTreeMap<TopicPartition, Option<Offset>>,
+    subscribed: BTreeSet<String>,
+    /// The members reveal neither assignments nor subscriptions, as in a classic group's rebalance.
+    may_lack_topics: bool,
     share: Option<ShareOffsets>,
 }
 
@@ -44,8 +47,12 @@ impl Progress {
         let assigned = members.iter().flat_map(|member| &member.assigned);
         let mut offsets: BTreeMap<_, _> = assigned.map(|name| (name.clone(), None)).collect();
         offsets.extend(committed.into_iter().map(|(name, at)| (name, Some(at))));
+        let is_silent =
+            |member: &GroupMember| member.assigned.is_empty() && member.subscribed.is_empty();
         Self {
             offsets,
+            subscribed: (members.iter().flat_map(|member| member.subscribed.clone())).collect(),
+            may_lack_topics: !members.is_empty() && members.iter().all(is_silent),
             share: None,
         }
     }
@@ -85,7 +92,10 @@ impl Progress {
     }
 
     fn topics(&self) -> BTreeSet<&str> {
-        self.offsets.keys().map(|name| &*name.topic).collect()
+        let known = self.offsets.keys().map(|name| &*name.topic);
+        known
+            .chain(self.subscribed.iter().map(String::as_str))
+            .collect()
     }
 
     fn rows(&self, partition_counts: &BTreeMap<String, i32>) -> Lags {
@@ -106,12 +116,18 @@ impl Progress {
             };
             (name, row)
         });
-        Lags(rows.collect())
+        Lags {
+            rows: rows.collect(),
+            may_lack_topics: self.may_lack_topics,
+        }
     }
 
     fn backlog(&self, name: &TopicPartition, row: &Row, log: Bounds) -> Option<Backlog> {
         match &self.share {
             None => Some(Backlog::of_consumers(row.offset, log)),
+            Some(share) if row.offset.is_none() => {
+                Backlog::without_share_start(share.has_topic(&name.topic), log)
+            }
             Some(share) => Some(Backlog::starting_at(row.offset?, share.lag_in(name)?, log)),
         }
     }
@@ -119,7 +135,10 @@ impl Progress {
 
 /// A group's lag in each of its partitions.
 #[derive(Clone, Debug, Default)]
-pub struct Lags(pub(crate) BTreeMap<TopicPartition, Row>);
+pub struct Lags {
+    pub(crate) rows: BTreeMap<TopicPartition, Row>,
+    may_lack_topics: bool,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Row {
@@ -134,24 +153,33 @@ pub(crate) struct Row {
 
 impl Lags {
     fn existing(&self) -> impl Iterator<Item = (&TopicPartition, &Row)> {
-        self.0.iter().filter(|(_, row)| !row.is_deleted)
+        self.rows.iter().filter(|(_, row)| !row.is_deleted)
     }
 
     pub fn total(&self) -> Lag {
-        Lag::total(self.existing().map(|(_, row)| row.lag))
+        Lag::total(self.by_topic().into_values())
     }
 
+    /// All are unknown if a topic may be missing, because callers add them up.
     pub fn by_topic(&self) -> BTreeMap<&str, Lag> {
+        let start = if self.may_lack_topics {
+            Lag::default()
+        } else {
+            Lag::ZERO
+        };
         let mut topics = BTreeMap::new();
         for (name, row) in self.existing() {
-            let sum = topics.entry(&*name.topic).or_insert(Lag::ZERO);
+            let sum = topics.entry(&*name.topic).or_insert(start);
             *sum = sum.plus(row.lag);
         }
         topics
     }
 
     pub(crate) fn of_member(&self, member: &GroupMember) -> Lag {
-        let rows = member.assigned.iter().filter_map(|name| self.0.get(name));
+        let rows = member
+            .assigned
+            .iter()
+            .filter_map(|name| self.rows.get(name));
         let existing = rows.filter(|row| !row.is_deleted);
         existing.map(|row| row.lag).fold(Lag::ZERO, Lag::plus)
     }
@@ -163,7 +191,7 @@ pub fn measure(leaders: &mut impl Leaders, groups: &[Progress]) -> Vec<Lags> {
     let (mut all, mut row_count) = (Vec::new(), 0);
     for group in groups {
         let rows = (row_count < ROWS_MAX).then(|| group.rows(&counts));
-        row_count += rows.as_ref().map_or(0, |rows| rows.0.len());
+        row_count += rows.as_ref().map_or(0, |lags| lags.rows.len());
         all.push(rows.unwrap_or_default());
     }
     let names = all.iter().flat_map(Lags::existing).map(|(name, _)| name);
@@ -173,7 +201,7 @@ pub fn measure(leaders: &mut impl Leaders, groups: &[Progress]) -> Vec<Lags> {
 
     let (mut positions, mut seen) = (Vec::new(), BTreeSet::new());
     for (group, lags) in groups.iter().zip(&mut all) {
-        for (name, row) in &mut lags.0 {
+        for (name, row) in &mut lags.rows {
             row.end = ends.get(name).copied();
             let log = starts.get(name).copied().zip(row.end);
             row.backlog =
@@ -186,7 +214,7 @@ pub fn measure(leaders: &mut impl Leaders, groups: &[Progress]) -> Vec<Lags> {
         }
     }
     let (oldest, now) = (leaders.oldest(&positions), now());
-    for (name, row) in all.iter_mut().flat_map(|lags| &mut lags.0) {
+    for (name, row) in all.iter_mut().flat_map(|lags| &mut lags.rows) {
         if let Some(backlog) = row.backlog {
             row.lag = backlog.lag(now, |first| oldest.get(&(name.clone(), first)).copied());
         }
@@ -231,22 +259,27 @@ mod tests {
         }
     }
 
+    fn member(assigned: &[i32], subscribed: &[&str]) -> GroupMember {
+        GroupMember {
+            member_id: "m".into(),
+            instance_id: None,
+            client_id: "c".into(),
+            host: "h".into(),
+            assigned: Vec::from_iter(assigned.iter().map(|&at| TopicPartition::new("t", at))),
+            subscribed: Vec::from_iter(subscribed.iter().map(|&topic| topic.to_owned())),
+        }
+    }
+
     /// The lag in records and in minutes.
     fn total(
         mut leaders: OneTopic,
         committed: &[(&str, i32, i64)],
         assigned: &[i32],
     ) -> (Option<i64>, Option<i64>) {
-        let member = GroupMember {
-            member_id: "m".into(),
-            instance_id: None,
-            client_id: "c".into(),
-            host: "h".into(),
-            assigned: Vec::from_iter(assigned.iter().map(|&at| TopicPartition::new("t", at))),
-        };
+        let members = Vec::from_iter(assigned.iter().map(|&index| member(&[index], &[])));
         let committed = (committed.iter())
             .map(|&(topic, index, offset)| (TopicPartition::new(topic, index), Offset(offset)));
-        let progress = Progress::of_consumers(committed.collect(), &[member]);
+        let progress = Progress::of_consumers(committed.collect(), &members);
         let lag = measure(&mut leaders, &[progress])[0].total();
         (lag.records, lag.seconds.map(|age| age as i64 / 60))
     }
@@ -256,6 +289,19 @@ mod tests {
         let all = OneTopic::default;
         assert_eq!(total(all(), &[], &[0, 1, 2]), (Some(270), Some(90)));
         assert_eq!(total(all(), &[("t", 0, 100)], &[]), (Some(180), Some(90)));
+    }
+
+    #[test]
+    fn a_rebalancing_group_counts_its_subscriptions_or_has_an_unknown_total() {
+        let records = |committed, member| {
+            let progress = Progress::of_consumers(committed, &[member]);
+            measure(&mut OneTopic::default(), &[progress])[0]
+                .total()
+                .records
+        };
+        assert_eq!(records(BTreeMap::new(), member(&[], &["t"])), Some(270));
+        let at_end = (0..3).map(|index| (TopicPartition::new("t", index), Offset(100)));
+        assert_eq!(records(at_end.collect(), member(&[], &[])), None);
     }
 
     #[test]

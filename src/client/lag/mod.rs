@@ -3,6 +3,8 @@
 //! - A consumer group reads every partition of each topic that it subscribes to or has committed in.
 //! - Without a committed offset, the whole log is unread. The broker cannot know the members'
 //!   `auto.offset.reset`, and a consumer that is stuck on its first record must not show 0.
+//! - A share group without a start offset counts from the log start if it has one elsewhere in the
+//!   topic. Otherwise its first fetch decides, so only the lag of an empty log is known.
 //! - The lag in time is the age of the oldest unread batch.
 //! - A total is unknown if one of its parts is, because the others would understate it.
 
@@ -72,6 +74,11 @@ impl Backlog {
     pub fn of_consumers(committed: Option<Offset>, log: Bounds) -> Self {
         let from = committed.unwrap_or(log.start);
         Self::starting_at(from, log.end.0.saturating_sub(from.0), log)
+    }
+
+    /// For a partition in which a share group has no start offset.
+    pub fn without_share_start(has_start_in_topic: bool, log: Bounds) -> Option<Self> {
+        (has_start_in_topic || log.start == log.end).then(|| Self::of_consumers(None, log))
     }
 
     /// A share group finishes records out of order, so its count does not follow from `from`.

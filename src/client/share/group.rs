@@ -86,5 +86,11 @@ fn member_of(member: &Member) -> GroupMember {
         client_id: member.client_id.to_string(),
         host: member.client_host.to_string(),
         assigned: assigned.collect(),
+        subscribed: Vec::from_iter(
+            member
+                .subscribed_topic_names
+                .iter()
+                .map(|name| name.to_string()),
+        ),
     }
 }

@@ -58,6 +58,11 @@ impl ShareOffsets {
         Self(own.map(|(name, offset)| (name.clone(), *offset)).collect())
     }
 
+    pub(crate) fn has_topic(&self, topic: &str) -> bool {
+        let mut offsets = self.0.range(TopicPartition::new(topic, 0)..);
+        offsets.next().is_some_and(|(name, _)| name.topic == topic)
+    }
+
     pub(crate) fn lag_in(&self, partition: &TopicPartition) -> Option<i64> {
         self.0.get(partition)?.lag
     }

@@ -5,6 +5,7 @@ import os
 import subprocess
 import time
 import urllib.error
+import urllib.request
 
 import pytest
 from confluent_kafka import Producer
@@ -105,6 +106,32 @@ def test_the_config_can_hide_records_on_loopback(start_cluster):
     CommandLine(cluster).create_topic("t", "-p 1")
     with pytest.raises(urllib.error.HTTPError, match="403"):
         cluster.page(1, "/topics/t/records")
+
+
+@pytest.mark.parametrize(
+    ("configs", "direct", "forwarded"),
+    [([], 200, 403), (["admin.allowed.hosts=proxy"], 403, 403), (["admin.allowed.hosts=proxy", "admin.records.visible=true"], 200, 200)],
+)
+def test_the_loopback_default_shows_no_records_through_a_proxy(binary, folder, configs, direct, forwarded):
+    configs = [*FREE_PORTS, *configs, f"cores={min(os.sched_getaffinity(0))}"]
+    command = [binary, "broker", "--data", folder / "data", "--print-addresses", *(f"--set={config}" for config in configs)]
+
+    def status(headers):
+        try:
+            with OPENER.open(urllib.request.Request(f"http://{addresses['admin']}/topics/t/records", headers=headers)) as page:
+                return page.status
+        except urllib.error.HTTPError as error:
+            return error.code
+
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as broker:
+        try:
+            addresses = json.loads(broker.stdout.readline())
+            run(binary, "topic", "create", "t", "-b", addresses["bootstrap"])
+            until("the console knows the topic", lambda: status({}) == direct)
+            for header in ("Forwarded", "X-Forwarded-For", "X-Forwarded-Proto"):
+                assert status({header: "unknown"}) == forwarded
+        finally:
+            broker.terminate()
 
 
 def test_without_a_controller_only_brokers_that_answer_count_as_serving(start_cluster):

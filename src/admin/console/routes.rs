@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
@@ -40,6 +40,7 @@ async fn serve(
     State(console): State<Arc<Console>>,
     Extension(viewer): Extension<Viewer>,
     uri: Uri,
+    headers: HeaderMap,
 ) -> Response {
     let (format, path) = match uri.path() {
         "/api/overview" => (Format::Json, "/"),
@@ -51,6 +52,8 @@ async fn serve(
         view: console.node.cluster.view(),
         query: Query::parse(path, uri.query().unwrap_or_default()),
         viewer,
+        is_forwarded: (headers.keys())
+            .any(|name| name == header::FORWARDED || name.as_str().starts_with("x-forwarded-")),
         console,
     };
     let response = match context.console.requests.try_acquire() {
@@ -186,7 +189,7 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
 async fn browse(context: &Context, format: Format, name: &str) -> Result<Response, PageError> {
     let topic = context.topic(name)?;
     let reader = &context.console.records;
-    if !reader.are_visible_to(&context.viewer) {
+    if !reader.are_visible_to(&context.viewer, context.is_forwarded) {
         return Err(PageError::forbidden(&format!(
             "Records are user data, so they are hidden. Start this node with {VISIBLE_CONFIG}=true to show them."
         )));

@@ -76,6 +76,8 @@ pub(super) struct Context {
     pub(super) view: Option<Arc<ClusterView>>,
     pub(super) query: Query,
     pub(super) viewer: Viewer,
+    /// Whether the request has a header that a proxy adds.
+    pub(super) is_forwarded: bool,
 }
 
 #[derive(Debug, Serialize)]

@@ -78,7 +78,10 @@ pub fn build(
         id: topic.id.to_string(),
         partitions: partitions::rows([&state].into_iter(), &context.query, logs.data()),
         configs: configs.collect(),
-        records_visible: context.console.records.are_visible_to(&context.viewer),
+        records_visible: context
+            .console
+            .records
+            .are_visible_to(&context.viewer, context.is_forwarded),
         may_read: context
             .viewer
             .may(Operation::Read, Resource::Topic(topic.name.as_str())),

@@ -55,6 +55,9 @@ pub(super) struct Records {
     /// The static config, which says how to reach the inter-broker listeners.
     config: Arc<BrokerConfig>,
     viewers: RecordViewers,
+    /// Whether `viewers` is the default, which trusts a loopback listener to have only local users.
+    is_default: bool,
+    has_allowed_hosts: bool,
     reads: Arc<Semaphore>,
     /// `None` without a schema registry on this node.
     decoder: Option<Arc<Decoder>>,
@@ -73,16 +76,20 @@ impl Records {
         Self {
             config: Arc::new(config.clone()),
             viewers: config.record_viewers(),
+            is_default: !config.is_set_at_start(VISIBLE_CONFIG),
+            has_allowed_hosts: !config.admin_allowed_hosts().is_empty(),
             reads: Arc::new(Semaphore::new(READS_AT_ONCE_MAX)),
             decoder: registry.map(|registry| Arc::new(Decoder::new(registry))),
         }
     }
 
     /// Whether the config lets `viewer` browse the topics that the ACLs let it read.
-    pub(super) fn are_visible_to(&self, viewer: &Viewer) -> bool {
+    pub(super) fn are_visible_to(&self, viewer: &Viewer, is_forwarded: bool) -> bool {
+        let may_be_remote = is_forwarded || self.has_allowed_hosts;
         match self.viewers {
             RecordViewers::None => false,
             RecordViewers::SignedIn => viewer.user().is_some(),
+            RecordViewers::All if self.is_default && may_be_remote => viewer.user().is_some(),
             RecordViewers::All => true,
         }
     }

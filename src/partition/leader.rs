@@ -19,7 +19,12 @@ pub struct LeadershipTransfer {
     /// The successor. `None` if the broker is shutting down and no replica can take over.
     pub to: Option<NodeId>,
     pub since: Monotonic,
+    /// The broker may as well remain leader, and has not asked the controller for the transfer yet.
+    pub is_optional: bool,
 }
+
+/// The offset that the token of a held batch waits for. No log reaches it.
+const HELD: Offset = Offset(i64::MAX);
 
 /// The state of a leader for one leader epoch. `A` is the caller's token for a pending ack, returned when its batch can be acknowledged.
 ///
@@ -35,6 +40,8 @@ pub struct Leader<A> {
     leadership_transfer: Option<LeadershipTransfer>,
     /// Whether the leader accepts batches again, because no controller can complete the leadership transfer at present.
     is_transfer_paused: bool,
+    /// The log end offset when an optional transfer was last cancelled.
+    transfer_cancelled_at: Offset,
     acks_of_leader: PendingAcks<A>,
     acks_of_all: PendingAcks<A>,
 }
@@ -67,6 +74,7 @@ impl<A> Leader<A> {
             epoch,
             elected_at: now,
             is_transfer_paused: false,
+            transfer_cancelled_at: Offset(0),
             inherited_end,
             followers: Followers::default(),
             leadership_transfer: None,
@@ -107,8 +115,35 @@ impl<A> Leader<A> {
 
     /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
     pub fn begin_leadership_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
-        self.leadership_transfer
-            .get_or_insert(LeadershipTransfer { to, since: now });
+        self.begin_optional_transfer(to, now);
+        self.require_leadership_transfer();
+    }
+
+    /// Starts a leadership transfer that can be cancelled until `require_leadership_transfer`.
+    pub fn begin_optional_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
+        self.leadership_transfer.get_or_insert(LeadershipTransfer {
+            to,
+            since: now,
+            is_optional: true,
+        });
+    }
+
+    /// Call this before asking the controller, which may grant the request at any later time.
+    pub fn require_leadership_transfer(&mut self) {
+        if let Some(transfer) = &mut self.leadership_transfer {
+            transfer.is_optional = false;
+        }
+    }
+
+    pub fn cancel_optional_transfer(&mut self, log_end: Offset) {
+        let cancelled = self.leadership_transfer.take();
+        assert!(cancelled.is_some_and(|transfer| transfer.is_optional));
+        self.transfer_cancelled_at = log_end;
+    }
+
+    /// Whether acks still wait for the follower that made this leader cancel a transfer.
+    pub fn postpones_transfers(&self, high_watermark: Offset) -> bool {
+        high_watermark < self.transfer_cancelled_at && self.has_pending_acks()
     }
 
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
@@ -134,7 +169,7 @@ impl<A> Leader<A> {
     /// Parks the ack token of a batch that was not appended because of a leadership transfer. The token is returned when the leader resigns, so
     /// that the produce response can name the new leader. `take_acks` can remove the token earlier.
     pub fn hold(&mut self, token: A) {
-        self.acks_of_leader.push(Offset(i64::MAX), token);
+        self.acks_of_leader.push(HELD, token);
     }
 
     /// Adds to `acks` those that can complete, now that the local log is durable up to `durable`.
@@ -149,8 +184,9 @@ impl<A> Leader<A> {
         }
     }
 
+    /// Whether an appended batch awaits its ack. Held batches do not count.
     pub fn has_pending_acks(&self) -> bool {
-        !self.acks_of_leader.is_empty() || !self.acks_of_all.is_empty()
+        self.acks_of_leader.has_due(Offset(HELD.0 - 1)) || !self.acks_of_all.is_empty()
     }
 
     /// Removes and returns the pending acks of level `acks` for which `is_over` is true. These stop waiting without being acknowledged.

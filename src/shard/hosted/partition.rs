@@ -156,13 +156,16 @@ impl HostedPartition {
         &self.switch
     }
 
-    /// Whether this replica leads, all in-sync replicas have its whole log, and no ack awaits a sync.
+    /// Whether this replica leads, all in-sync replicas have its whole log, and no ack is pending.
+    /// When the ISR shrinks, its members have the whole log a moment before the acks complete.
     pub fn is_drained(&self) -> bool {
         let replica = self.replica();
         let end = replica.log().end().offset;
         let leader = replica.leader();
         replica.committable_end() >= end
-            && leader.is_ok_and(|leader| leader.followers().all_in_sync_have(end))
+            && leader.is_ok_and(|leader| {
+                leader.followers().all_in_sync_have(end) && !leader.has_pending_acks()
+            })
     }
 
     /// Completes when a checkpoint of everything appended so far is on disk.

@@ -29,7 +29,6 @@ use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{PartitionRequest, RequestedChange};
-use corelog_partition::leader::Leader;
 use corelog_partition::recovery::standing::has_writable_leader;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
@@ -104,9 +103,7 @@ impl Switcher {
         }
         self.intake.hold(partition.id());
         let is_drained = |partition: &HostedPartition| {
-            // When the ISR shrinks, its members have the whole log a moment before the acks complete.
-            let has_acks = (partition.replica().leader()).is_ok_and(Leader::has_pending_acks);
-            partition.is_drained() && !has_acks && !self.intake.has_unappended(partition)
+            partition.is_drained() && !self.intake.has_unappended(partition)
         };
         let drained = partition.until(|partition| {
             is_drained(partition) || self.new_epoch_request(partition).is_none()

@@ -5,8 +5,9 @@
 //! hold new batches -> wait until earlier batches are replicated -> the controller elects the successor -> redirect the held requests
 //! ```
 //!
-//! This order loses no records, even with `acks=1`. It also makes no producer send a batch twice, unless a follower stalls. In that case
-//! only the successor is sure to have the whole log.
+//! This order loses no records, even with `acks=1`. If a follower stalls, only the successor is sure to have the whole log, and the new
+//! leader epoch fails the pending acks. Only a shutdown, a full disk or a withdrawal justifies that. Any other transfer is optional: it is
+//! cancelled, and begins again once the follower is back or has left the ISR.
 //!
 //! Followers report how full their disks are. A leader chooses a follower with a full disk only if it must give up leadership and has no
 //! other candidate.
@@ -172,16 +173,20 @@ impl LeadershipTransfers {
             return;
         }
         self.balanced_at.set(now);
-        let image = self.context.newest_image();
         for partition in self.table.all() {
-            if let Some(state) = image.partition(partition.id())
-                && state.replicas[0] != self.context.me()
-                && state.isr.contains(&state.replicas[0])
-                && self.has_room(&partition, state.replicas[0])
-                && !partition.has_more_than(state.replicas[0], &image)
-            {
-                self.begin(&partition, Some(state.replicas[0]));
-            }
+            self.return_to_preferred(&partition);
+        }
+    }
+
+    fn return_to_preferred(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        let image = self.context.newest_image();
+        if let Some(state) = image.partition(partition.id())
+            && state.replicas[0] != self.context.me()
+            && state.isr.contains(&state.replicas[0])
+            && self.has_room(partition, state.replicas[0])
+            && !partition.has_more_than(state.replicas[0], &image)
+        {
+            self.begin_optional(partition, state.replicas[0]);
         }
     }
 
@@ -200,18 +205,26 @@ impl LeadershipTransfers {
             .is_some();
         if self.is_shutting_down.get() {
             self.begin(partition, state.successor);
-        } else if let Some(successor) = state.successor {
+        } else if let Some(successor) = state.successor
+            && !is_postponed(partition)
+        {
             let is_short = partition.has_more_than(successor, &self.context.newest_image());
             if !has_begun && (is_short || self.lacks_room(partition, successor)) {
                 return Some(RequestedChange::DeclineSuccessor);
             }
-            self.begin(partition, Some(successor));
+            self.begin_optional(partition, successor);
         } else if !has_begun && let Some(to) = self.successor_with_room(partition, state) {
             self.begin(partition, Some(to));
         } else if !has_begun && let Some(to) = self.successor_with_prefix(partition, state) {
-            self.begin(partition, Some(to));
+            self.begin_optional(partition, to);
         } else if !has_begun && let Some(to) = self.successor_in_target(partition, state) {
-            self.begin(partition, Some(to));
+            self.begin_optional(partition, to);
+        }
+        if waits_for_acks(partition) {
+            if self.is_time(partition) {
+                self.postpone(partition, state);
+            }
+            return None;
         }
         let replica = partition.replica();
         let leader = replica.leader().ok()?;
@@ -233,7 +246,35 @@ impl LeadershipTransfers {
                 .map_or(to, |(node, _)| node),
             _ => self.context.me(),
         };
+        drop(replica);
+        partition.leader_mut().ok()?.require_leadership_transfer();
         Some(RequestedChange::TransferLeadership(successor))
+    }
+
+    /// Cancels an optional transfer, and retries it when the pending acks have completed.
+    fn postpone(self: &Rc<Self>, partition: &Rc<HostedPartition>, state: &Partition) {
+        let end = partition.replica().log().end().offset;
+        let Ok(mut leader) = partition.leader_mut() else {
+            return;
+        };
+        let to = leader
+            .leadership_transfer()
+            .and_then(|transfer| transfer.to);
+        leader.cancel_optional_transfer(end);
+        drop(leader);
+        // The review refuses the held batches.
+        self.context.reviews().enqueue(partition.id());
+        // A review finds every other reason for a transfer again.
+        let is_rebalance = state.successor.is_none() && to == Some(state.replicas[0]);
+        let (this, partition, epoch) = (self.clone(), partition.clone(), partition.leader_epoch());
+        executor::spawn_local(async move {
+            let resumed = partition.until(|partition| !is_postponed(partition)).await;
+            if resumed.is_ok() && is_rebalance && partition.leader_epoch() == epoch {
+                this.return_to_preferred(&partition);
+            }
+            this.context.reviews().enqueue(partition.id());
+        })
+        .detach();
     }
 
     /// Begins the transfer that precedes a leader's withdrawal, and returns how far it is. If no
@@ -361,18 +402,34 @@ impl LeadershipTransfers {
         })
     }
 
-    /// Starts a leadership transfer. Does nothing if this replica is not the leader or a transfer is already in progress.
+    /// Starts a leadership transfer. If one is in progress, that one can no longer be cancelled.
     fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
+        self.start(partition, to);
+        if let Ok(mut leader) = partition.leader_mut() {
+            leader.require_leadership_transfer();
+        }
+    }
+
+    fn begin_optional(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: NodeId) {
+        if !is_postponed(partition) {
+            self.start(partition, Some(to));
+        }
+    }
+
+    /// Does nothing if this replica is not the leader or a transfer is already in progress.
+    fn start(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
         match partition.leader_mut() {
             Ok(mut leader) if leader.leadership_transfer().is_none() => {
-                leader.begin_leadership_transfer(to, self.context.clock().monotonic())
+                leader.begin_optional_transfer(to, self.context.clock().monotonic())
             }
             _ => return,
         }
         let (this, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             let epoch = partition.leader_epoch();
-            let is_over = |it: &HostedPartition| it.leader_epoch() != epoch || it.is_drained();
+            let is_over = |it: &HostedPartition| {
+                it.leader_epoch() != epoch || it.is_drained() || is_postponed(it)
+            };
             if executor::timeout(
                 DRAIN_MAX.at(partition.round_trip_max()),
                 partition.until(is_over),
@@ -380,7 +437,7 @@ impl LeadershipTransfers {
             .await
             .is_err()
             {
-                let is_ready = |it: &_| this.ready_successor(it).is_some();
+                let is_ready = |it: &_| this.ready_successor(it).is_some() && !waits_for_acks(it);
                 drop(partition.until(|it| is_over(it) || is_ready(it)).await);
             }
             this.context.reviews().enqueue(partition.id());
@@ -389,132 +446,23 @@ impl LeadershipTransfers {
     }
 }
 
+/// Whether an optional transfer is in progress, and a new leader epoch would fail pending acks.
+fn waits_for_acks(partition: &HostedPartition) -> bool {
+    partition.replica().leader().is_ok_and(|leader| {
+        leader.has_pending_acks()
+            && (leader.leadership_transfer()).is_some_and(|transfer| transfer.is_optional)
+    })
+}
+
+fn is_postponed(partition: &HostedPartition) -> bool {
+    let replica = partition.replica();
+    (replica.leader()).is_ok_and(|leader| leader.postpones_transfers(replica.high_watermark()))
+}
+
 /// Whether a broker whose disk is as full as `room` accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
     room.takes(is_internal(partition.topic().as_str()))
 }
 
 #[cfg(test)]
-mod tests {
-    use std::pin::pin;
-
-    use super::*;
-    use crate::test_shard::{TestShard, batch};
-    use corelog_base::model::{BrokerEpoch, Offset};
-    use corelog_partition::followers::SubscriptionId;
-
-    const SUBSCRIPTION: SubscriptionId = SubscriptionId {
-        broker_epoch: BrokerEpoch(1),
-        number: 0,
-    };
-
-    /// Creates a partition that this shard leads, with followers 2 and 3. Only follower `complete` has the last batch.
-    async fn led(shard: &TestShard, name: &str, complete: i32) -> Rc<HostedPartition> {
-        let partition = shard.create(name, &[]).await;
-        shard
-            .change_partition(&partition, |it| it.isr.extend([2, 3].map(NodeId)))
-            .await;
-        let _unacknowledged = shard.append(&partition, batch(10));
-        shard.pass(1).await;
-        for node in [2, 3] {
-            report(shard, &partition, node, Offset((node == complete).into()));
-        }
-        partition
-    }
-
-    fn report(shard: &TestShard, partition: &Rc<HostedPartition>, node: i32, durable: Offset) {
-        let now = shard.parts.context.clock().monotonic();
-        let mut replica = partition.replica_mut();
-        let followers = replica.leader_mut().unwrap().followers_mut();
-        followers.on_report(NodeId(node), SUBSCRIPTION, durable, Offset(1), now);
-        drop(replica);
-        partition.writer().on_role_changed();
-    }
-
-    #[test]
-    fn a_stalled_follower_delays_only_a_leadership_transfer_that_needs_it() {
-        TestShard::run(async |shard| {
-            let context = &shard.parts.context;
-            for (name, to, complete, is_shutting_down, successors) in [
-                ("moves", 2, 2, false, [None, Some(2), Some(2)]),
-                ("stays", 2, 3, false, [None, None, Some(1)]),
-                ("stops", 2, 3, true, [None, Some(3), Some(3)]),
-                ("withdraws", 1, 3, false, [None, Some(3), Some(3)]),
-            ] {
-                let partition = led(&shard, name, complete).await;
-                let transfers = LeadershipTransfers::new(
-                    context,
-                    &shard.parts.table,
-                    &shard.parts.follower_connections,
-                );
-                transfers.is_shutting_down.set(is_shutting_down);
-                transfers.begin(&partition, Some(NodeId(to)));
-                let image = context.newest_image();
-                let state = image.partition(partition.id()).unwrap();
-                for (time, successor) in [Duration::ZERO, DRAIN_MAX.time, SUCCESSOR_WAIT_MAX.time]
-                    .into_iter()
-                    .zip(successors)
-                {
-                    executor::sleep(time).await;
-                    let requested_change = successor
-                        .map(NodeId)
-                        .map(RequestedChange::TransferLeadership);
-                    assert_eq!(
-                        transfers.requested_change(&partition, state),
-                        requested_change,
-                        "{name}"
-                    );
-                }
-            }
-        });
-    }
-
-    #[test]
-    fn a_transfer_waits_for_the_round_trip_to_a_far_follower() {
-        TestShard::run(async |shard| {
-            let (context, round_trip) = (&shard.parts.context, Duration::from_secs(2));
-            for (name, successor) in [("far-successor", 3), ("near-successor", 2)] {
-                let partition = led(&shard, name, 2).await;
-                partition
-                    .leader_mut()
-                    .unwrap()
-                    .followers_mut()
-                    .set_round_trip(NodeId(3), SUBSCRIPTION, round_trip);
-                let transfers = shard.parts.review.transfers();
-                transfers.begin(&partition, Some(NodeId(successor)));
-                let image = context.newest_image();
-                let state = image.partition(partition.id()).unwrap();
-                executor::sleep(round_trip).await;
-                assert_eq!(
-                    transfers.requested_change(&partition, state),
-                    None,
-                    "{name}"
-                );
-                report(&shard, &partition, 3, Offset(1));
-                assert_eq!(
-                    transfers.requested_change(&partition, state),
-                    Some(RequestedChange::TransferLeadership(NodeId(successor)))
-                );
-            }
-        });
-    }
-
-    #[test]
-    fn a_stopping_broker_that_becomes_leader_again_waits_for_all_its_followers() {
-        TestShard::run(async |shard| {
-            let partition = led(&shard, "t", 2).await;
-            let transfers = LeadershipTransfers::new(
-                &shard.parts.context,
-                &shard.parts.table,
-                &shard.parts.follower_connections,
-            );
-            let mut left = pin!(transfers.transfer_all_for_shutdown());
-            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_err());
-            shard.elect(&partition, Some(TestShard::NODE)).await;
-            report(&shard, &partition, 2, Offset(1));
-            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_err());
-            report(&shard, &partition, 3, Offset(1));
-            assert!(executor::timeout(DRAIN_MAX.time, &mut left).await.is_ok());
-        });
-    }
-}
+mod tests;

@@ -6,8 +6,8 @@ import pathlib
 import shlex
 from collections.abc import Callable, Iterator
 
-from . import keyed_steps, large_machine
-from .local_cluster import LocalCluster, run
+from . import keyed_steps, large_machine, requests
+from .local_cluster import LocalCluster, run, until
 from .memory_limit import write_launcher
 from .request_counts import Counts, call_counter, callgrind, instruction_count
 
@@ -16,6 +16,16 @@ WARM_UP_STEPS = 100
 # No ack waits for a sync, as in Kafka. A slow step would otherwise have more than its share of the syncs and the ticks.
 CONFIGS = ["log.flush.only.replica=false", "broker.session.timeout.ms=20000", "controller.quorum.election.timeout.ms=3000"]
 FLUSH_MS = 10_000
+
+
+def is_served(cluster: LocalCluster) -> bool:
+    """A broker under Callgrind opens its partitions long after the others."""
+    try:
+        for partition, placement in requests.placements(cluster.clients[1], TOPIC).items():
+            requests.list_offset(cluster.clients[placement.leader], partition, requests.LATEST)
+    except (*requests.FAILURES, KeyError):
+        return False
+    return True
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,6 +46,7 @@ class BatchCounts:
             cluster.await_whole()
             layout = ["-p", keyed_steps.PARTITION_COUNT, "-r", self.broker_count, "--set", f"flush.ms={FLUSH_MS}"]
             run(self.broker, "topic", "create", TOPIC, *layout, "-b", cluster.bootstrap, "--timeout", "60s")
+            until("every partition has a leader that serves it", lambda: is_served(cluster))
             with keyed_steps.connected(cluster, TOPIC, consumer_count=1) as steps:
                 steps.run(WARM_UP_STEPS)
                 yield cluster, steps

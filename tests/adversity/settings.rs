@@ -140,6 +140,7 @@ fn only_configs_without_a_default_are_described_as_null() {
         Vec::from_iter(configs.keys()),
         [
             "admin.client.config",
+            "admin.records.visible",
             "broker.rack",
             "cluster.level.pin",
             "metadata.log.dir",

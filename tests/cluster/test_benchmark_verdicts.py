@@ -87,7 +87,8 @@ class TestOneBroker:
         run(*quota, 600_000)
         report = folder / "drop.json"
         flags = f"{QUICK} --rate max --batch-bytes 16KiB --duration 12s --json {report} -b {cluster.bootstrap}"
-        with subprocess.Popen([f"{binary}-perf", "run", *flags.split()], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as load:
+        command = [f"{binary}-perf", "run", *flags.split()]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as load:
             assert any(" s: " in line for line in load.stderr)
             run(*quota, 150_000)
             load.communicate(timeout=120)

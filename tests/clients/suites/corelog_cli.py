@@ -208,7 +208,7 @@ def groups(suite):
             refused(suite, "NON_EMPTY_GROUP", "group", "delete", group)
             refused(suite, "GROUP_SUBSCRIBED_TO_TOPIC", "group", "delete-offsets", group, "--topic", name)
             text = corelog(suite, "group", "describe", group)
-            expect(len(re.findall(r"^corelog-\S+ +corelog +\S+ +2 +\d+$", text, re.MULTILINE)), 2, f"members: {text}")
+            expect(len(re.findall(r"^corelog-\S+ +corelog +\S+ +2 +\d+ +\S+$", text, re.MULTILINE)), 2, f"members: {text}")
         finally:
             ends = [member.stop() for member in members]
         expect(ends, [DONE, DONE], "how they end when they are interrupted")
@@ -216,7 +216,7 @@ def groups(suite):
         expect((described["state"], described["lag"]), ("Empty", 0), "the group behind them")
     with suite.check("group delete-offsets and delete"):
         corelog(suite, "group", "delete-offsets", group, "--topic", f"{name}:2")
-        expect(2 in committed(suite, group), False, "the offset is still there")
+        expect(committed(suite, group)[2], None, "the deleted offset")
         expect(corelog(suite, "group", "delete", group), f"{group}: deleted", "what it prints")
         expect(group in [listed["group"] for listed in as_json(suite, "group", "list")], False, "it is still listed")
         refused(suite, "GROUP_ID_NOT_FOUND", "group", "describe", group)

@@ -34,7 +34,7 @@ use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Blocks that are synced already need one header, and others a second one after their sync. So the former can wait this much longer, and
-/// recovery still knows of each block within two seconds.
+/// recovery after a kill still knows of each block within two seconds.
 const SYNCED_HEADER_DELAY: Duration = Duration::from_millis(500);
 
 /// The header of synced blocks waits this long for the sync of the next block. Only a power loss can

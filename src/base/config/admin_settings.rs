@@ -34,7 +34,7 @@ pub(super) const ADMIN_SETTINGS: &[Setting] = &[
     ),
     Setting::boolean("admin.records.visible", "").unset().doc(
         "Whether this node's console shows the keys, values and headers of records. With ACLs, a user also needs Read on the topic. \
-         Unset: to signed-in users, and on a loopback admin.listener to everybody unless clients must log in. Kafka has no such config.",
+         Unset: to signed-in users, and on a loopback admin.listener to everybody unless clients must log in, admin.allowed.hosts is set or the request names a proxy. Kafka has no such config.",
     ),
     Setting::string(PROTOCOL, "").check(Check::Form(check_optional_protocol)).doc(
         "Security of the admin listener. SSL and SASL_SSL serve HTTPS. SASL_SSL and SASL_PLAINTEXT require HTTP Basic or Bearer \

@@ -1,5 +1,5 @@
 # Build from the root of the repository:
-#   docker build -f packaging/container/Dockerfile --build-arg CORELOG_COMMIT="$(git rev-parse HEAD)" -t corelog:0.5.0 .
+#   docker build -f packaging/container/Dockerfile --build-arg CORELOG_COMMIT="$(git rev-parse HEAD)" -t corelog:0.6.0 .
 
 FROM docker.io/library/rust:1-bookworm AS build
 WORKDIR /src
@@ -10,7 +10,7 @@ RUN cargo build --release --workspace --locked \
     && install -D --strip --target-directory /out target/release/corelog target/release/corelog-perf
 
 FROM docker.io/library/debian:bookworm-slim
-LABEL org.opencontainers.image.version=0.5.0
+LABEL org.opencontainers.image.version=0.6.0
 # The CAs with which the broker and the tools verify a token issuer's HTTPS server.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates \

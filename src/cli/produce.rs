@@ -25,15 +25,12 @@ use corelog_client::topics::NewTopic;
 use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
-use super::time::parse_duration;
+use super::time::{now, parse_duration};
 use super::{print, print_notice, to_json};
 use batches::Batches;
 use encoding::EncodeArguments;
 use input::{InputFormat, Parser};
-use lines::{Framing, LineFormat, Lines};
-
-/// How long a batch that is not full waits for more records, like `linger.ms`.
-const LINGER: Duration = Duration::from_millis(5);
+use lines::{Block, Framing, LineFormat, Lines};
 
 const DELIVERY_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
@@ -168,13 +165,13 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
             let file = std::fs::File::open(path).map_err(|error| {
                 CliError::Input(format!("cannot read {}: {error}", path.display()))
             })?;
-            Lines::read(io::BufReader::new(file), framing)
+            Lines::read(file, framing)
         }
         None => {
             if io::stdin().is_terminal() {
                 print_notice("reading lines from the terminal; press Ctrl-D to finish");
             }
-            Lines::read(io::BufReader::new(io::stdin()), framing)
+            Lines::read(io::stdin(), framing)
         }
     };
     let lines = lines.map_err(CliError::Thread)?;
@@ -272,38 +269,36 @@ fn send_all(
     acked_count: &mut u64,
 ) -> Result<(), CliError> {
     loop {
-        let line = match batches.oldest() {
-            None => lines.next().map_err(|_| RecvTimeoutError::Disconnected),
-            Some(since) => lines.next_within((since + LINGER) - Instant::now().min(since + LINGER)),
+        let block = match lines.next(batches.deadline()) {
+            Ok(block) => block,
+            Err(RecvTimeoutError::Timeout) => Block::default(),
+            Err(RecvTimeoutError::Disconnected) => {
+                return send(cluster, delivery, batches, acked_count);
+            }
         };
-        let is_end = matches!(line, Err(RecvTimeoutError::Disconnected));
-        let mut failed = None;
-        if let Ok((line_number, line)) = line {
+        let now = now();
+        for (line_number, line) in block.lines() {
             let parsed = line
                 .map_err(|error| format!("cannot be read: {error}"))
-                .and_then(|line| parser.parse(&line));
+                .and_then(|line| parser.parse(line));
             let pushed = match parsed {
                 Ok(Some(mut record)) => {
                     record.partition.take_if(|_| repartition);
                     if batches.must_precede(&record) {
                         send(cluster, delivery, batches, acked_count)?;
                     }
-                    batches.push(&record)
+                    batches.push(&record, now)
                 }
                 blank_or_invalid => blank_or_invalid.map(drop),
             };
-            if let Err(reason) = pushed {
-                failed = Some(CliError::Input(format!("line {line_number} {reason}")));
+            // Send the records that precede an invalid line before reporting the error.
+            if pushed.is_err() || batches.is_full() {
+                send(cluster, delivery, batches, acked_count)?;
             }
+            pushed.map_err(|reason| CliError::Input(format!("line {line_number} {reason}")))?;
         }
-        // Send the records that precede an invalid line before reporting the error.
-        if is_end || failed.is_some() || batches.are_due(LINGER) {
+        if batches.deadline().is_some_and(|due| due <= Instant::now()) {
             send(cluster, delivery, batches, acked_count)?;
-        }
-        match failed {
-            Some(error) => return Err(error),
-            None if is_end => return Ok(()),
-            None => {}
         }
     }
 }

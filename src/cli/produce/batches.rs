@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::input::InputRecord;
-use crate::cli::time::now;
-use corelog_base::model::counted;
+use corelog_base::model::{TimestampMs, counted};
 use corelog_base::record::Codec;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_client::metadata::TopicPartition;
@@ -15,6 +14,12 @@ use corelog_client::murmur2::partition_of;
 
 /// A batch of this size is sent without waiting for more records. It is below the default `max.message.bytes` of any broker.
 const BATCH_BYTES: usize = 256 * 1024;
+
+/// Records without a key fill this many partitions' batches before they are sent, so that the batches share a round trip and a sync.
+const KEYLESS_BATCHES_MAX: usize = 8;
+
+/// How long a batch that is not full waits for more records, like `linger.ms`.
+const LINGER: Duration = Duration::from_millis(5);
 
 /// The batches that are being filled, one per partition.
 pub(super) struct Batches {
@@ -27,7 +32,7 @@ pub(super) struct Batches {
     /// When the first record was added to the open batches.
     oldest: Option<Instant>,
     is_full: bool,
-    /// The round-robin counter that selects an entry of `for_keyless`. It advances after each send.
+    /// The round-robin counter that selects an entry of `for_keyless`. It advances after each batch.
     round_robin: usize,
     /// The partitions that may receive records without a key.
     for_keyless: Vec<i32>,
@@ -68,7 +73,7 @@ impl Batches {
     }
 
     /// Adds the record to its partition's batch. The caller prefixes an error message with "line N".
-    pub(super) fn push(&mut self, record: &InputRecord) -> Result<(), String> {
+    pub(super) fn push(&mut self, record: &InputRecord, now: TimestampMs) -> Result<(), String> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         let partition = match (self.chosen.or(record.partition), key) {
             (Some(chosen), _) if chosen as usize >= self.partitions => {
@@ -95,18 +100,26 @@ impl Batches {
             .open
             .entry(partition)
             .or_insert_with(|| BatchBuilder::new().codec(self.codec));
-        batch.push_with_binary_names(record.timestamp.unwrap_or_else(now), key, value, &headers);
-        self.is_full |= batch.uncompressed_bytes() >= BATCH_BYTES;
+        batch.push_with_binary_names(record.timestamp.unwrap_or(now), key, value, &headers);
+        if batch.uncompressed_bytes() >= BATCH_BYTES {
+            let is_keyless = self.chosen.or(record.partition).is_none() && key.is_none();
+            if is_keyless && self.open.len() < self.for_keyless.len().min(KEYLESS_BATCHES_MAX) {
+                self.round_robin += 1;
+            } else {
+                self.is_full = true;
+            }
+        }
         self.oldest.get_or_insert_with(Instant::now);
         Ok(())
     }
 
-    pub(super) fn oldest(&self) -> Option<Instant> {
-        self.oldest
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full
     }
 
-    pub(super) fn are_due(&self, linger: Duration) -> bool {
-        self.is_full || self.oldest.is_some_and(|since| since.elapsed() >= linger)
+    /// When the open batches must be sent, even if none is full.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.oldest.map(|since| since + LINGER)
     }
 
     /// Takes the open batches. Returns the record count and the encoded batch of each partition.
@@ -136,11 +149,11 @@ mod tests {
 
     fn push(batches: &mut Batches, key: Option<&[u8]>, value: Option<&[u8]>) {
         let record = InputRecord {
-            key: key.map(<[u8]>::to_vec),
-            value: value.map(<[u8]>::to_vec),
+            key: key.map(Into::into),
+            value: value.map(Into::into),
             ..InputRecord::default()
         };
-        batches.push(&record).unwrap();
+        batches.push(&record, TimestampMs(1)).unwrap();
     }
 
     fn batches(chosen: Option<i32>) -> Batches {
@@ -170,14 +183,24 @@ mod tests {
     }
 
     #[test]
+    fn keyless_records_fill_one_batch_of_each_partition_before_they_are_due() {
+        let mut batches = batches(None);
+        for _ in 0..6 {
+            assert!(!batches.is_full());
+            push(&mut batches, None, Some(&vec![0; BATCH_BYTES / 2]));
+        }
+        assert!(batches.is_full());
+        assert_eq!(partitions(&mut batches), [(0, 2), (1, 2), (2, 2)]);
+    }
+
+    #[test]
     fn a_chosen_partition_gets_all_and_a_full_batch_is_due_at_once() {
         let mut batches = batches(Some(2));
-        let hour = Duration::from_secs(3600);
         push(&mut batches, Some(b"k"), Some(b"small"));
-        assert!(!batches.are_due(hour));
+        assert!(!batches.is_full() && batches.deadline().is_some());
         push(&mut batches, None, Some(&vec![0; BATCH_BYTES]));
-        assert!(batches.are_due(hour));
+        assert!(batches.is_full());
         assert_eq!(partitions(&mut batches), [(2, 2)]);
-        assert!(!batches.are_due(Duration::ZERO));
+        assert!(!batches.is_full() && batches.deadline().is_none());
     }
 }

@@ -134,7 +134,7 @@ impl Encoding {
             let body = encoder.encode(json).map_err(|error| {
                 format!("has a {part} that does not match schema {id}: {error}")
             })?;
-            *field = Some([SchemaName::Id(*id).prefix(), body].concat());
+            *field = Some([SchemaName::Id(*id).prefix(), body].concat().into());
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Turns an input line into a record: either as text, or as the JSON that `corelog consume --json` prints.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::Engine;
@@ -36,23 +37,23 @@ const CHOICE: &str =
 pub(super) type Header = (Vec<u8>, Option<Vec<u8>>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct InputRecord {
+pub(super) struct InputRecord<'line> {
     pub(super) partition: Option<i32>,
     /// `None` means the current time.
     pub(super) timestamp: Option<TimestampMs>,
-    pub(super) key: Option<Vec<u8>>,
-    pub(super) value: Option<Vec<u8>>,
+    pub(super) key: Option<Cow<'line, [u8]>>,
+    pub(super) value: Option<Cow<'line, [u8]>>,
     pub(super) headers: Vec<Header>,
 }
 
-impl InputRecord {
+impl InputRecord<'_> {
     pub(super) fn payload_bytes(&self) -> usize {
-        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
+        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let headers = self.headers.iter();
         let header_bytes: usize = headers
-            .map(|(name, value)| name.len() + length(value))
+            .map(|(name, value)| name.len() + length(value.as_deref()))
             .sum();
-        length(&self.key) + length(&self.value) + header_bytes
+        length(self.key.as_deref()) + length(self.value.as_deref()) + header_bytes
     }
 }
 
@@ -107,7 +108,10 @@ impl Parser {
     }
 
     /// Parses one line into a record. Returns `None` for a blank line between JSON records. The caller prefixes an error message with "line N".
-    pub(super) fn parse(&mut self, line: &[u8]) -> Result<Option<InputRecord>, String> {
+    pub(super) fn parse<'line>(
+        &mut self,
+        line: &'line [u8],
+    ) -> Result<Option<InputRecord<'line>>, String> {
         let parts = self.encoding.parts();
         let is_blank = line.trim_ascii().is_empty();
         // Skip a blank line if values are encoded with a schema. It is not valid JSON, so it cannot be meant as a value.
@@ -134,8 +138,8 @@ impl Parser {
             InputFormat::Text => {
                 let (key, value) = self.text.split(line)?;
                 InputRecord {
-                    key: key.map(<[u8]>::to_vec),
-                    value: value.map(<[u8]>::to_vec),
+                    key: key.map(Cow::Borrowed),
+                    value: value.map(Cow::Borrowed),
                     ..InputRecord::default()
                 }
             }
@@ -188,8 +192,8 @@ impl Unwrapped {
         }
         for (part, json) in self.taken {
             match part {
-                Part::Key => record.key = Some(json),
-                Part::Value => record.value = Some(json),
+                Part::Key => record.key = Some(json.into()),
+                Part::Value => record.value = Some(json.into()),
             }
         }
         Ok(())
@@ -253,7 +257,7 @@ fn object(line: &[u8]) -> Result<Map<String, Value>, String> {
     }
 }
 
-fn parse_json(line: &[u8]) -> Result<InputRecord, String> {
+fn parse_json(line: &[u8]) -> Result<InputRecord<'static>, String> {
     let mut fields = object(line)?;
     // Require the field, so that a line that omits it by mistake does not become a tombstone.
     if !fields.contains_key("value") {
@@ -270,8 +274,8 @@ fn parse_json(line: &[u8]) -> Result<InputRecord, String> {
         partition: partition.map(|index| index as i32),
         // -1 is Kafka's value for a record without a timestamp.
         timestamp: integer("timestamp_ms", &take("timestamp_ms"), -1, i64::MAX)?.map(TimestampMs),
-        key: bytes("key", take("key"))?,
-        value: bytes("value", take("value"))?,
+        key: bytes("key", take("key"))?.map(Cow::Owned),
+        value: bytes("value", take("value"))?.map(Cow::Owned),
         headers: headers.into_iter().map(header).collect::<Result<_, _>>()?,
     })
 }
@@ -324,17 +328,21 @@ mod tests {
 
     #[test]
     fn only_the_output_of_consume_selects_the_json_format() {
-        let first = |line: &str| Parser::new(None, LineFormat::default()).parse(line.as_bytes());
+        let first =
+            |line: &'static str| Parser::new(None, LineFormat::default()).parse(line.as_bytes());
         let expected = InputRecord {
             partition: Some(2),
             timestamp: Some(TimestampMs(5)),
-            key: Some(vec![0xff, 0]),
+            key: Some(vec![0xff, 0].into()),
             value: None,
             headers: vec![(b"h".to_vec(), Some(Vec::new()))],
         };
         assert_eq!(first(CONSUMED), Ok(Some(expected)));
         for text in ["plain", "", r#"{"key":"k","value":"v"}"#, r#"{"id":1}"#] {
-            assert_eq!(first(text).unwrap().unwrap().value, Some(text.into()));
+            assert_eq!(
+                first(text).unwrap().unwrap().value,
+                Some(text.as_bytes().into())
+            );
         }
     }
 

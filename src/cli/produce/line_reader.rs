@@ -23,6 +23,7 @@ pub(super) struct LineReader<R> {
     /// The bytes that were read to detect the mode, followed by the rest of the input.
     source: io::Chain<Cursor<Vec<u8>>, R>,
     mode: Mode,
+    line: Vec<u8>,
 }
 
 impl<R: BufRead> LineReader<R> {
@@ -30,6 +31,7 @@ impl<R: BufRead> LineReader<R> {
         Self {
             source: Cursor::new(Vec::new()).chain(source),
             mode: Mode::Raw,
+            line: Vec::new(),
         }
     }
 
@@ -41,16 +43,18 @@ impl<R: BufRead> LineReader<R> {
     }
 
     /// The next line without its line end. None at the end of the input.
-    pub(super) fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let mut line = match self.mode {
-            Mode::Undetected => {
-                self.detect()?;
-                return self.next_line();
+    pub(super) fn next_line(&mut self) -> io::Result<Option<&[u8]>> {
+        if matches!(self.mode, Mode::Undetected) {
+            self.detect()?;
+        }
+        let line = &mut self.line;
+        match self.mode {
+            Mode::CarriageReturns => read_through(&mut self.source, b'\r', line)?,
+            Mode::Utf16(utf16) => *line = read_utf16_line(&mut self.source, utf16)?,
+            Mode::Raw | Mode::Undetected | Mode::Bytes => {
+                read_through(&mut self.source, b'\n', line)?
             }
-            Mode::Raw | Mode::Bytes => read_through(&mut self.source, b'\n')?,
-            Mode::CarriageReturns => read_through(&mut self.source, b'\r')?,
-            Mode::Utf16(utf16) => read_utf16_line(&mut self.source, utf16)?,
-        };
+        }
         if line.is_empty() {
             return Ok(None);
         }
@@ -64,8 +68,8 @@ impl<R: BufRead> LineReader<R> {
     /// Detects the text encoding and the line ending. Reads no further than the first line feed, so that a line typed on a terminal is sent at once.
     fn detect(&mut self) -> io::Result<()> {
         let (start, rest) = self.source.get_mut();
-        let first = read_through(rest, b'\n')?;
-        let (utf16, first) = split_byte_order_mark(&first);
+        read_through(rest, b'\n', &mut self.line)?;
+        let (utf16, first) = split_byte_order_mark(&self.line);
         self.mode = match utf16 {
             Some(utf16) => Mode::Utf16(utf16),
             None if first.ends_with(b"\r") => Mode::CarriageReturns,
@@ -80,16 +84,16 @@ fn too_long() -> io::Error {
     io::Error::other(format!("it has more than {PRODUCE_LINE_BYTES_MAX} bytes"))
 }
 
-/// Reads up to and including the byte `end`, or to the end of the input.
-fn read_through(source: &mut impl BufRead, end: u8) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
+/// Replaces `line` with the input up to and including the byte `end`, or to the end of the input.
+fn read_through(source: &mut impl BufRead, end: u8, line: &mut Vec<u8>) -> io::Result<()> {
+    line.clear();
     source
         .take(PRODUCE_LINE_BYTES_MAX as u64 + 1)
-        .read_until(end, &mut line)?;
+        .read_until(end, line)?;
     if line.len() > PRODUCE_LINE_BYTES_MAX && line.last() != Some(&end) {
         return Err(too_long());
     }
-    Ok(line)
+    Ok(())
 }
 
 /// Returns the line as UTF-8, with its line feed.
@@ -115,7 +119,8 @@ mod tests {
     /// Reads one byte at a time, as from a slow pipe.
     fn lines(input: &[u8]) -> io::Result<Vec<Vec<u8>>> {
         let mut reader = LineReader::text(io::BufReader::with_capacity(1, input));
-        std::iter::from_fn(|| reader.next_line().transpose()).collect()
+        let mut next = || Ok(reader.next_line()?.map(<[u8]>::to_vec));
+        std::iter::from_fn(|| next().transpose()).collect()
     }
 
     #[test]

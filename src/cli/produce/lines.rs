@@ -1,14 +1,20 @@
 //! Reads input lines on a separate thread and turns them into records.
 
-use std::io::{self, BufRead};
-use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, SendError, SyncSender, sync_channel};
+use std::cell::RefCell;
+use std::io::{self, BufRead, BufReader, Read};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
-use std::time::Duration;
+use std::time::Instant;
 
 use super::line_reader::LineReader;
 
-/// The most lines that may be read but not yet added to a batch. At this limit the reading thread blocks.
-const PRODUCE_LINES_AHEAD_MAX: usize = 1024;
+const READ_BYTES_MAX: usize = 128 * 1024;
+
+/// One read can complete any number of lines, because empty ones are held back.
+const BLOCK_LINES_MAX: usize = 16 * 1024;
+
+/// The most blocks that wait for the producer. At this limit the reading thread blocks.
+const BLOCKS_AHEAD_MAX: usize = 8;
 
 /// Which bytes of the input belong to records.
 #[derive(Clone, Debug)]
@@ -21,39 +27,109 @@ pub(super) enum Framing {
     KeyedText(String),
 }
 
-/// A line with its number in the input, counted from 1.
-pub(super) type Line = (u64, io::Result<Vec<u8>>);
+/// The lines that one read of the input has completed.
+#[derive(Default)]
+pub(super) struct Block {
+    bytes: Vec<u8>,
+    /// Each line's number in the input, counted from 1, and its end in `bytes`.
+    ends: Vec<(u64, usize)>,
+    /// The next line, if it cannot be read. No block follows then.
+    failure: Option<(u64, io::Error)>,
+}
 
-/// The input lines. A separate thread reads them, so that a record can be sent while the read of the next line blocks.
-pub(super) struct Lines(Receiver<Line>);
-
-impl Lines {
-    pub(super) fn read(
-        source: impl BufRead + Send + 'static,
-        framing: Framing,
-    ) -> io::Result<Self> {
-        let (sender, lines) = sync_channel(PRODUCE_LINES_AHEAD_MAX);
-        // Ignore a send error: it means that producing has failed and dropped the receiver, and the thread just exits.
-        thread::Builder::new().spawn(move || drop(forward(source, &framing, &sender)))?;
-        Ok(Self(lines))
-    }
-
-    /// Blocks for the next line. An error means the end of the input.
-    pub(super) fn next(&self) -> Result<Line, RecvError> {
-        self.0.recv()
-    }
-
-    pub(super) fn next_within(&self, wait: Duration) -> Result<Line, RecvTimeoutError> {
-        self.0.recv_timeout(wait)
+impl Block {
+    pub(super) fn lines(&self) -> impl Iterator<Item = (u64, Result<&[u8], &io::Error>)> {
+        let mut start = 0;
+        let lines = self.ends.iter().map(move |&(number, end)| {
+            let range = std::mem::replace(&mut start, end)..end;
+            (number, Ok(&self.bytes[range]))
+        });
+        let failure = self.failure.iter();
+        lines.chain(failure.map(|(number, error)| (*number, Err(error))))
     }
 }
 
-/// Reads lines and passes those that become records to `sender`. Stops after the first read error.
+/// The input lines. A separate thread reads them, so that a record can be sent while the read of the next line blocks.
+pub(super) struct Lines(Receiver<Block>);
+
+impl Lines {
+    pub(super) fn read(source: impl Read + Send + 'static, framing: Framing) -> io::Result<Self> {
+        let (sender, blocks) = sync_channel(BLOCKS_AHEAD_MAX);
+        thread::Builder::new().spawn(move || {
+            let outbox = Outbox {
+                block: RefCell::default(),
+                sender,
+            };
+            let source = Source {
+                source,
+                outbox: &outbox,
+            };
+            let source = BufReader::with_capacity(READ_BYTES_MAX, source);
+            let failure = forward(source, &framing, &outbox).err();
+            outbox.block.borrow_mut().failure = failure;
+            let _producer_has_failed = outbox.send();
+        })?;
+        Ok(Self(blocks))
+    }
+
+    /// Waits for the next block. `Disconnected` means the end of the input.
+    pub(super) fn next(&self, deadline: Option<Instant>) -> Result<Block, RecvTimeoutError> {
+        match deadline {
+            None => Ok(self.0.recv()?),
+            Some(deadline) => {
+                let wait = deadline.saturating_duration_since(Instant::now());
+                self.0.recv_timeout(wait)
+            }
+        }
+    }
+}
+
+struct Outbox {
+    block: RefCell<Block>,
+    sender: SyncSender<Block>,
+}
+
+impl Outbox {
+    fn push(&self, number: u64, line: &[u8]) -> io::Result<()> {
+        if self.block.borrow().ends.len() == BLOCK_LINES_MAX {
+            self.send()?;
+        }
+        let block = &mut *self.block.borrow_mut();
+        block.bytes.extend_from_slice(line);
+        block.ends.push((number, block.bytes.len()));
+        Ok(())
+    }
+
+    /// Fails if the producer has stopped.
+    fn send(&self) -> io::Result<()> {
+        let block = self.block.take();
+        if block.ends.is_empty() && block.failure.is_none() {
+            return Ok(());
+        }
+        let sent = self.sender.send(block);
+        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
+
+/// Sends the complete lines before each read, because that read may block.
+struct Source<'a, R> {
+    source: R,
+    outbox: &'a Outbox,
+}
+
+impl<R: Read> Read for Source<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.outbox.send()?;
+        self.source.read(buffer)
+    }
+}
+
+/// Reads lines and passes those that become records to `outbox`. Stops at the first error, and returns it with the number of its line.
 fn forward(
     source: impl BufRead,
     framing: &Framing,
-    sender: &SyncSender<Line>,
-) -> Result<(), SendError<Line>> {
+    outbox: &Outbox,
+) -> Result<(), (u64, io::Error)> {
     let mut reader = match framing {
         Framing::Raw => LineReader::raw(source),
         Framing::Text | Framing::KeyedText(_) => LineReader::text(source),
@@ -65,17 +141,13 @@ fn forward(
             break;
         };
         match (framing, &line) {
-            (Framing::Text, Ok(line)) if line.is_empty() && number > 1 => continue,
+            (Framing::Text, Ok([])) if number > 1 => continue,
             (Framing::KeyedText(separator), Ok(line))
                 if line.trim_ascii().is_empty() && find(line, separator).is_none() => {}
-            _ => {
-                (first_unsent..number).try_for_each(|held| sender.send((held, Ok(Vec::new()))))?;
-                let has_failed = line.is_err();
-                sender.send((number, line))?;
-                if has_failed {
-                    break;
-                }
-            }
+            _ => (first_unsent..number)
+                .try_for_each(|held| outbox.push(held, &[]))
+                .and_then(|()| outbox.push(number, line?))
+                .map_err(|error| (number, error))?,
         }
         first_unsent = number + 1;
     }
@@ -137,9 +209,42 @@ mod tests {
 
     fn read(input: &[u8], framing: Framing) -> Vec<(u64, String)> {
         let lines = Lines::read(io::Cursor::new(input.to_vec()), framing).unwrap();
-        std::iter::from_fn(|| lines.next().ok())
-            .map(|(number, line)| (number, String::from_utf8(line.unwrap()).unwrap()))
+        let blocks = std::iter::from_fn(|| lines.next(None).ok());
+        blocks.flat_map(|block| numbered(&block)).collect()
+    }
+
+    fn numbered(block: &Block) -> Vec<(u64, String)> {
+        let text = |line: &[u8]| String::from_utf8(line.to_vec()).unwrap();
+        let lines = block.lines();
+        lines
+            .map(|(number, line)| (number, line.map_or_else(|error| error.to_string(), text)))
             .collect()
+    }
+
+    #[test]
+    fn complete_lines_arrive_while_the_rest_of_the_input_is_outstanding() {
+        let (source, mut input) = io::pipe().unwrap();
+        let lines = Lines::read(source, Framing::Text).unwrap();
+        io::Write::write_all(&mut input, b"a\nb").unwrap();
+        assert_eq!(numbered(&lines.next(None).unwrap()), [(1, "a".to_owned())]);
+        io::Write::write_all(&mut input, b"c\n").unwrap();
+        assert_eq!(numbered(&lines.next(None).unwrap()), [(2, "bc".to_owned())]);
+    }
+
+    #[test]
+    fn lines_keep_their_order_and_numbers_across_reads_and_blocks() {
+        let mut expected = vec![String::new(); 2 * BLOCK_LINES_MAX];
+        expected.push("x".repeat(3 * READ_BYTES_MAX));
+        expected.extend((0..READ_BYTES_MAX).map(|number| number.to_string()));
+        let lines = read(expected.join("\r\n").as_bytes(), Framing::Text);
+        assert!(lines.into_iter().eq((1..).zip(expected)));
+    }
+
+    #[test]
+    fn an_unreadable_line_follows_the_lines_before_it_and_ends_the_input() {
+        let lines = read(b"\xff\xfea\0\n\0\n\0\0\xd8\n\0b\0", Framing::Text);
+        assert_eq!(lines[..2], [(1, "a".to_owned()), (2, String::new())]);
+        assert!(matches!(&lines[2..], [(3, error)] if error.contains("not UTF-16")));
     }
 
     fn texts(input: &[u8], framing: Framing) -> Vec<String> {

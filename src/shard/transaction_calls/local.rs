@@ -357,25 +357,52 @@ fn append_outcome_of(reply: AppendReply, level: ClusterLevel) -> AppendOutcome {
             let text = why.to_string();
             let char_count_max = REFUSAL_BYTES_MAX / size_of::<char>();
             let text = text.chars().take(char_count_max).collect();
-            match why {
-                PartitionError::InvalidBatch(_)
-                | PartitionError::InvalidTimestamps { .. }
-                | PartitionError::MirrorReadOnly
-                    if level >= ClusterLevel::SafeDefaults =>
-                {
-                    AppendOutcome::Refused(text)
-                }
-                _ => AppendOutcome::Failed(text),
+            if is_lasting(&why) && level >= ClusterLevel::SafeDefaults {
+                AppendOutcome::Refused(text)
+            } else {
+                AppendOutcome::Failed(text)
             }
         }
     }
+}
+
+/// Whether only a change of the topic can end this refusal of dead letters.
+fn is_lasting(refusal: &PartitionError) -> bool {
+    let invalid = match refusal {
+        PartitionError::InvalidBatch(invalid) => invalid,
+        PartitionError::InvalidTimestamps { first, .. } => first,
+        other => return matches!(other, PartitionError::MirrorReadOnly),
+    };
+    // A broker stamps the letters with its own time, so only a wrong clock puts them in the future.
+    !matches!(invalid, InvalidBatch::Timestamp { timestamp, now, .. } if timestamp > now)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::test_shard::TestShard;
-    use corelog_base::model::{LeaderEpoch, Offset};
+    use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
+
+    #[test]
+    fn a_clock_that_is_ahead_does_not_refuse_dead_letters_for_good() {
+        for (stamp_ms, is_for_good) in [(9, false), (1, true)] {
+            let invalid = || InvalidBatch::Timestamp {
+                index: Some(0),
+                timestamp: TimestampMs(stamp_ms),
+                now: TimestampMs(5),
+                before_max_ms: 0,
+                after_max_ms: 0,
+            };
+            let of_several = PartitionError::InvalidTimestamps {
+                first: Box::new(invalid()),
+                indexes: vec![0, 1],
+            };
+            for refusal in [PartitionError::InvalidBatch(invalid()), of_several] {
+                let outcome = append_outcome_of(Err(refusal), ClusterLevel::SafeDefaults);
+                assert_eq!(matches!(outcome, AppendOutcome::Refused(_)), is_for_good);
+            }
+        }
+    }
 
     #[test]
     fn a_marker_that_was_sent_before_a_leader_change_is_not_written() {

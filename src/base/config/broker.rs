@@ -287,7 +287,8 @@ impl BrokerConfig {
                 high_watermark_interval_ms: values
                     .number("replica.high.watermark.checkpoint.interval.ms")?,
                 lag_time_max_ms: values.number("replica.lag.time.max.ms")?,
-                unclean_recovery_timeout_ms: values.number("unclean.recovery.timeout.ms")?,
+                unclean_recovery_timeout_ms: values
+                    .optional_number("unclean.recovery.timeout.ms")?,
                 selects_replicas_by_rack: parse_selector(&text("replica.selector.class"))
                     == Ok(true),
                 rebalance_interval_s: values

@@ -572,12 +572,14 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .high()
         .online()
         .doc("Default for the topic config unclean.leader.election.enable."),
-    Setting::long("unclean.recovery.timeout.ms", "300000")
+    Setting::long("unclean.recovery.timeout.ms", "")
+        .unset()
         .at_least(0)
         .ms()
         .online()
-        .doc("How long a leader that restarted after an unclean stop waits for a second replica to \
-             compare logs with. The partition is read-only meanwhile. An unclean election follows. \
-             With `unclean.leader.election.enable` it waits at most 2 s, unless it lacks deleted or \
-             compacted records, another replica is eligible and `min.insync.replicas` is above 1."),
+        .doc("How long a leader that restarted after an unclean stop waits, read-only, for a second \
+             replica to compare logs with. An unclean election follows. Unset: without a limit, or \
+             5 minutes with `unclean.leader.election.enable`. With that config it waits at most 2 s, \
+             unless it lacks deleted or compacted records, another replica is eligible and \
+             `min.insync.replicas` is above 1."),
 ];

@@ -346,7 +346,8 @@ mod tests {
                 "remote.storage.endpoint",
                 "remote.storage.takeover",
                 "remote.storage.url",
-                "replica.selector.class"
+                "replica.selector.class",
+                "unclean.recovery.timeout.ms"
             ]
         );
         for (broker_count, name, value, source) in [

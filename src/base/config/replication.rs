@@ -11,7 +11,7 @@ pub struct ReplicationConfig {
     pub(super) offsets_factor: Option<i16>,
     pub high_watermark_interval_ms: u64,
     pub lag_time_max_ms: u64,
-    pub unclean_recovery_timeout_ms: u64,
+    pub unclean_recovery_timeout_ms: Option<u64>,
     /// `leader.imbalance.check.interval.seconds`, or `None` if `auto.leader.rebalance.enable` is off.
     pub rebalance_interval_s: Option<u64>,
     /// `replica.selector.class` is Kafka's rack-aware selector.

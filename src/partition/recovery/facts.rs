@@ -91,7 +91,7 @@ pub struct Configs {
     /// `unclean.leader.election.enable`
     pub allows_unclean_election: bool,
     /// `unclean.recovery.timeout.ms`
-    pub unclean_recovery_timeout: Duration,
+    pub unclean_recovery_timeout: Option<Duration>,
     /// `min.insync.replicas`
     pub min_in_sync_count: usize,
     /// `cleanup.policy` has `compact`.

@@ -4,7 +4,7 @@
 //! |---|---|---|---|---|
 //! | No leader | | none | wait | its log end, then an unclean election if allowed |
 //! | It is the leader | lacks the end of the remote log | none | reset | |
-//! | | may have lost records in a crash | read-only leader | wait | its log end, then an unclean election at the timeout |
+//! | | may have lost records in a crash | read-only leader | wait | its log end, then an unclean election at the timeout, if any |
 //! | | ends below the bounds, and the election knew that | none | skip forward | |
 //! | | ends below the bounds | none | wait | a new election |
 //! | | | leader | serve | |
@@ -33,6 +33,9 @@ use corelog_metadata::{
 /// How long an unclean election waits for replicas that do not report their log end, for example
 /// because their disk has failed.
 pub const REPLICA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Stands for an unset `unclean.recovery.timeout.ms` where unclean elections are allowed.
+const RECOVERY_TIMEOUT_DEFAULT: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
@@ -140,7 +143,7 @@ fn without_leader(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -
         |node: &NodeId| !metadata.nodes.serves(*node) || state.reported_log_end(*node).is_some();
     let is_delayed = state.last_known.contains(&me)
         && awaits_eligible_replica(facts, metadata)
-        && waited < facts.configs.unclean_recovery_timeout;
+        && waited < recovery_timeout(facts);
     let is_election_due = facts.configs.allows_unclean_election
         && facts.damage.is_none()
         && !is_delayed
@@ -219,6 +222,15 @@ fn skip(facts: &Facts<'_>, metadata: Metadata<'_>) -> Option<Skip> {
     }
 }
 
+/// An unclean election can lose acknowledged records, so one of the two configs must ask for it.
+fn recovery_timeout(facts: &Facts<'_>) -> Duration {
+    match facts.configs.unclean_recovery_timeout {
+        Some(timeout) => timeout,
+        None if facts.configs.allows_unclean_election => RECOVERY_TIMEOUT_DEFAULT,
+        None => Duration::MAX,
+    }
+}
+
 /// The request while the leader is read-only.
 fn report_for_comparison(
     facts: &Facts<'_>,
@@ -235,7 +247,7 @@ fn report_for_comparison(
             end = end.min(leader_end);
         }
     }
-    let mut timeout = facts.configs.unclean_recovery_timeout;
+    let mut timeout = recovery_timeout(facts);
     if facts.configs.allows_unclean_election && !awaits_eligible_replica(facts, metadata) {
         timeout = timeout.min(REPLICA_REPORT_TIMEOUT);
     }

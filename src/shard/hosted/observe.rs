@@ -82,7 +82,7 @@ impl HostedPartition {
             stream: self.stream(context, &image),
             configs: Configs {
                 allows_unclean_election: config.unclean_leader_election,
-                unclean_recovery_timeout: Duration::from_millis(timeout_ms),
+                unclean_recovery_timeout: timeout_ms.map(Duration::from_millis),
                 min_in_sync_count: config.min_in_sync_count(state.replication_factor()),
                 is_compacted: config.cleanup_policy.compact,
             },

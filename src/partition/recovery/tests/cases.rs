@@ -29,6 +29,9 @@ fn new_cluster(committed: &str, options: &[&str]) -> Cluster {
     cluster.configs.min_in_sync_count =
         value_of("min.insync.replicas", options).unwrap_or(1) as usize;
     cluster.configs.allows_unclean_election = options.contains(&"unclean.leader.election.enable");
+    cluster.configs.unclean_recovery_timeout = options
+        .contains(&"unclean.recovery.timeout.ms")
+        .then_some(TIMEOUT);
     cluster
 }
 
@@ -47,6 +50,7 @@ fn apply(cluster: &mut Cluster, words: &[&str]) {
             }
         }
         ["start", id] => cluster.start(node(id)),
+        ["start", id, "after-kill"] => cluster.start_after_kill(node(id)),
         ["stop", id] => cluster.stop(node(id)),
         ["write"] => cluster.write(),
         ["delete"] => cluster.delete(),

@@ -14,7 +14,7 @@ use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition,
 };
 use corelog_metadata::{
-    ClusterId, IsrChange, Loss, MetadataImage, MetadataRecord, NodeRecord, Partition,
+    ClusterId, Ending, IsrChange, Loss, MetadataImage, MetadataRecord, NodeRecord, Partition,
     PartitionRequest, Registration, RequestedChange,
 };
 use corelog_peer::replication_message::{Position, Span, Truncation};
@@ -95,7 +95,7 @@ impl Cluster {
             replicas: Default::default(),
             configs: Configs {
                 allows_unclean_election: false,
-                unclean_recovery_timeout: TIMEOUT,
+                unclean_recovery_timeout: Some(TIMEOUT),
                 min_in_sync_count: 1,
                 is_compacted: false,
             },
@@ -138,6 +138,17 @@ impl Cluster {
             ..Replica::default()
         };
         self.fence(node, false);
+    }
+
+    pub fn start_after_kill(&mut self, node: NodeId) {
+        let registration = Registration {
+            ending: Ending::Killed,
+            served_epoch: BrokerEpoch(0),
+            is_fenced: true,
+            ..Registration::example(node, None)
+        };
+        self.apply(NodeRecord::BrokerRegistered(registration));
+        self.start(node);
     }
 
     pub fn stop(&mut self, node: NodeId) {
@@ -443,15 +454,16 @@ impl Cluster {
 
     fn fence(&mut self, node: NodeId, is_fenced: bool) {
         let epoch = BrokerEpoch(1);
+        self.apply(NodeRecord::FencingChanged {
+            node,
+            epoch,
+            is_fenced,
+        });
+    }
+
+    fn apply(&mut self, record: NodeRecord) {
         let mut records = Vec::from_iter(MetadataRecord::setting(ID, &self.state));
-        records.push(
-            NodeRecord::FencingChanged {
-                node,
-                epoch,
-                is_fenced,
-            }
-            .into(),
-        );
+        records.push(record.into());
         self.image = self.image.apply(&records).unwrap();
         self.set_state(self.image.partition(ID).unwrap().clone());
     }

@@ -29,7 +29,7 @@ fn set_aside_from(local: &str, high_watermark: i64, remote: &str, is_found: bool
         stream: Stream::default(),
         configs: Configs {
             allows_unclean_election: false,
-            unclean_recovery_timeout: Duration::ZERO,
+            unclean_recovery_timeout: Some(Duration::ZERO),
             min_in_sync_count: 1,
             is_compacted: false,
         },

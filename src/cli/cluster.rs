@@ -30,7 +30,7 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Run a preferred leader election, or an unclean election for a partition without a leader.
+    /// Run a preferred leader election, or an unclean election for a partition that has no leader or is read-only.
     Elect {
         /// Elect a leader for only one partition of this topic [default: all partitions of all topics]
         #[arg(requires = "partition", group = "partitions")]
@@ -41,7 +41,7 @@ pub(super) enum ClusterCommand {
         /// missing, the partition starts empty.
         #[arg(long, requires = "partitions")]
         unclean: bool,
-        /// Run the unclean election for every partition without a leader.
+        /// Run the unclean election for every such partition.
         #[arg(long, requires = "unclean", group = "partitions")]
         all: bool,
         /// Print JSON.

@@ -271,6 +271,7 @@ impl Healer {
         let running = partitions(image).filter(|(id, partition)| {
             (self.started.contains(id) || work.loses_any(*id, &partition.removing))
                 && !work.loses_any(*id, partition.target_replicas())
+                && !partition.has_unverified_leader()
                 && partition
                     .leader
                     .is_some_and(|leader| image.nodes().fault(leader).is_none())
@@ -334,6 +335,8 @@ impl Healer {
                 let is_valid =
                     |node: &NodeId| nodes.broker(*node).is_some() || work.lost.contains(node);
                 let may_move = report.is_some()
+                    // No replica follows a read-only leader.
+                    && !partition.has_unverified_leader()
                     && (!has_faulty_leader(partition)
                         || from_faulty_count < check.config.moves_max)
                     && replicas.iter().all(is_valid)

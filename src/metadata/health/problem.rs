@@ -198,7 +198,7 @@ impl Problem {
                 .filter(|node| !cluster.is_serving(*node)),
         );
         let end_wait = Remedy::new(
-            "if no awaited broker can return, end each partition's wait; records that the leader's disk has lost stay lost",
+            "if no awaited broker or disk can return, end each partition's wait; records that the leader's disk has lost stay lost",
             command::elect_unclean(&partitions[0].topic, partitions[0].partition),
         );
         Self {

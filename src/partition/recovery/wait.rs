@@ -46,8 +46,8 @@ impl fmt::Display for Wait {
                 "partition has no leader: no replica is known to have all committed records; run an unclean election"
             }
             Self::ForSecondReplica => {
-                "partition is read-only because its leader restarted after an unclean stop: start one of the awaited brokers, \
-                 or accept a possible loss with corelog cluster elect --unclean"
+                "partition is read-only because its leader restarted after an unclean stop: start one of the awaited brokers \
+                 with its disk, or accept a possible loss with corelog cluster elect --unclean"
             }
             Self::ForNewElection => {
                 "the elected replica has lost committed records; asking for a new election"

@@ -2,7 +2,8 @@ use super::*;
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::BrokerEpoch;
 use corelog_metadata::{
-    BrokerFault, ClusterId, LogDirReport, MetadataRecord, NodeRecord, Registration, ReportedLogDir,
+    BrokerFault, ClusterId, Ending, LogDirReport, MetadataRecord, NodeRecord, Registration,
+    ReportedLogDir,
 };
 
 const DELAY_S: u64 = 60;
@@ -261,6 +262,28 @@ fn a_partition_without_a_leader_cannot_be_healed() {
         (world.pass(2 * DELAY_S), world.state()),
         (0, HealingState::Stopped(Stop::NoLeader))
     );
+}
+
+#[test]
+fn partitions_with_a_read_only_leader_do_not_hold_up_other_repairs() {
+    let mut world = World::new(4, 4, 2);
+    world.config.moves_max = 3;
+    world.set_fenced(1, true);
+    assert_eq!(world.pass(2 * DELAY_S), 3);
+    world.set_fenced(2, true);
+    world.apply(NodeRecord::BrokerRegistered(Registration {
+        ending: Ending::Killed,
+        served_epoch: BrokerEpoch(0),
+        is_fenced: true,
+        ..Registration::example(NodeId(2), None)
+    }));
+    world.set_fenced(2, false);
+    world.pass(2 * DELAY_S);
+    let with_lost =
+        || partitions(&world.image).filter(|(_, state)| state.replicas.contains(&NodeId(1)));
+    let writable = with_lost().filter(|(_, state)| !state.has_unverified_leader());
+    let are_moving = Vec::from_iter(writable.map(|(_, state)| state.is_reassigning()));
+    assert_eq!((with_lost().count(), are_moving), (6, vec![true; 3]));
 }
 
 #[test]

@@ -17,6 +17,7 @@ use serde::Serialize;
 use corelog_base::model::counted;
 use corelog_base::record::Codec;
 use corelog_client::cluster::Cluster;
+use corelog_client::configs::Resource;
 use corelog_client::error::ErrorCode;
 use corelog_client::metadata::TopicMetadata;
 use corelog_client::produce::{Acks, Delivery};
@@ -151,6 +152,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
             counted(partitions, "partition")
         )));
     }
+    let batch_limit_bytes = batch_limit_bytes(&mut cluster, &arguments.topic);
     let format = LineFormat {
         key_separator: arguments.key_separator.clone(),
         null_marker: arguments.null_marker.clone(),
@@ -195,6 +197,9 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     );
     let led = topic.partitions.iter().filter(|it| it.leader.is_some());
     batches.prefer(led.map(|it| it.index).collect());
+    if let Some(limit_bytes) = batch_limit_bytes {
+        batches.stay_below(limit_bytes);
+    }
     let mut acked_count = 0;
     let sent = send_all(
         &mut cluster,
@@ -256,6 +261,17 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
         }
         found => Ok(found?),
     }
+}
+
+/// The largest batch that the topic accepts. `None` if the user may not describe its configs.
+fn batch_limit_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
+    let configs = cluster
+        .describe_configs(&Resource::Topic(topic.to_owned()))
+        .ok()?;
+    let limits = configs
+        .into_iter()
+        .filter(|entry| ["max.message.bytes", "segment.bytes"].contains(&entry.name.as_str()));
+    limits.filter_map(|entry| entry.value?.parse().ok()).min()
 }
 
 /// Sends all input lines as records. Counts the acknowledged records in `acked_count`, which is also valid after an error.

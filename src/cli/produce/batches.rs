@@ -12,11 +12,11 @@ use corelog_base::record::encode::BatchBuilder;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::murmur2::partition_of;
 
-/// A batch of this size is sent without waiting for more records. It is below the default `max.message.bytes` of any broker.
+/// The size at which a batch is sent, if the topic's limit is unknown. It suits the default `max.message.bytes` of any broker.
 const BATCH_BYTES: usize = 256 * 1024;
 
-/// Records without a key fill this many partitions' batches before they are sent, so that the batches share a round trip and a sync.
-const KEYLESS_BATCHES_MAX: usize = 8;
+/// The same for a topic with a high limit.
+const BATCH_BYTES_MAX: usize = 512 * 1024;
 
 /// How long a batch that is not full waits for more records, like `linger.ms`.
 const LINGER: Duration = Duration::from_millis(5);
@@ -28,11 +28,13 @@ pub(super) struct Batches {
     chosen: Option<i32>,
     codec: Codec,
     headers: Vec<(String, String)>,
+    /// A batch of this size is sent without waiting for more records.
+    batch_bytes: usize,
     open: BTreeMap<i32, BatchBuilder>,
     /// When the first record was added to the open batches.
     oldest: Option<Instant>,
     is_full: bool,
-    /// The round-robin counter that selects an entry of `for_keyless`. It advances after each batch.
+    /// The round-robin counter that selects an entry of `for_keyless`. It advances after each send.
     round_robin: usize,
     /// The partitions that may receive records without a key.
     for_keyless: Vec<i32>,
@@ -52,6 +54,7 @@ impl Batches {
             chosen,
             codec,
             headers,
+            batch_bytes: BATCH_BYTES,
             open: BTreeMap::new(),
             oldest: None,
             is_full: false,
@@ -67,9 +70,14 @@ impl Batches {
         }
     }
 
+    /// Keeps batches of several records below `limit_bytes`. The last record can almost double a batch.
+    pub(super) fn stay_below(&mut self, limit_bytes: usize) {
+        self.batch_bytes = BATCH_BYTES_MAX.min(limit_bytes / 5 * 2);
+    }
+
     /// Whether the open batches must be sent before `record` is added. A large record could otherwise push its batch over `max.message.bytes`.
     pub(super) fn must_precede(&self, record: &InputRecord) -> bool {
-        self.oldest.is_some() && record.payload_bytes() >= BATCH_BYTES
+        self.oldest.is_some() && record.payload_bytes() >= self.batch_bytes
     }
 
     /// Adds the record to its partition's batch. The caller prefixes an error message with "line N".
@@ -101,14 +109,7 @@ impl Batches {
             .entry(partition)
             .or_insert_with(|| BatchBuilder::new().codec(self.codec));
         batch.push_with_binary_names(record.timestamp.unwrap_or(now), key, value, &headers);
-        if batch.uncompressed_bytes() >= BATCH_BYTES {
-            let is_keyless = self.chosen.or(record.partition).is_none() && key.is_none();
-            if is_keyless && self.open.len() < self.for_keyless.len().min(KEYLESS_BATCHES_MAX) {
-                self.round_robin += 1;
-            } else {
-                self.is_full = true;
-            }
-        }
+        self.is_full |= batch.uncompressed_bytes() >= self.batch_bytes;
         self.oldest.get_or_insert_with(Instant::now);
         Ok(())
     }
@@ -183,14 +184,16 @@ mod tests {
     }
 
     #[test]
-    fn keyless_records_fill_one_batch_of_each_partition_before_they_are_due() {
-        let mut batches = batches(None);
-        for _ in 0..6 {
-            assert!(!batches.is_full());
-            push(&mut batches, None, Some(&vec![0; BATCH_BYTES / 2]));
+    fn a_batch_stays_below_the_limit_of_its_topic() {
+        for value_bytes in [1, 100, 20_000, 39_000, 90_000] {
+            let mut batches = batches(None);
+            batches.stay_below(100_000);
+            while !batches.is_full() {
+                push(&mut batches, None, Some(&vec![0; value_bytes]));
+            }
+            let sizes = Vec::from_iter(batches.take().1.values().map(Bytes::len));
+            assert!(matches!(sizes[..], [40_000..100_000]), "{sizes:?}");
         }
-        assert!(batches.is_full());
-        assert_eq!(partitions(&mut batches), [(0, 2), (1, 2), (2, 2)]);
     }
 
     #[test]

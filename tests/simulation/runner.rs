@@ -376,11 +376,19 @@ fn run_pinned(options: &Options) -> bool {
     }
     let planted = for_all(&all_planted(), |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
-        find(planted, iter::once(pinned_seed).chain(0..PLANTED_WITHIN))
+        let name = PlantedFault(planted).name();
+        let search = (0..PLANTED_WITHIN).inspect(|seed| {
+            if *seed == 0 {
+                println!("{name}: its seed in pinned.rs is outdated, so a slow search follows");
+            }
+        });
+        find(planted, iter::once(pinned_seed).chain(search))
     });
-    let digest = || Kind::ALL.map(|kind| play(kind, 7, false, None, Clients::ALL).digest);
-    let (digests, again) = (on_all_cores(digest), digest());
-    let is_same = digests.iter().all(|it| *it == again);
+    // Once on a thread that plays other scenarios too, and once on a new thread.
+    let is_same = for_all(&Kind::ALL, |kind| {
+        let digest = move || play(kind, 7, false, None, Clients::ALL).digest;
+        digest() == thread::spawn(digest).join().expect("seeds do not panic")
+    });
     let verdict = if is_same { "the same" } else { "DIFFERENT" };
     println!("seed 7 again and again: {verdict}");
     check_replication_timing(TIMING_SEEDS) && once_failed && planted && is_same

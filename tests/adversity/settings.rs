@@ -147,7 +147,8 @@ fn only_configs_without_a_default_are_described_as_null() {
             "remote.storage.endpoint",
             "remote.storage.takeover",
             "remote.storage.url",
-            "replica.selector.class"
+            "replica.selector.class",
+            "unclean.recovery.timeout.ms"
         ]
     );
 }

@@ -25,7 +25,8 @@ OPTIONS = {
     "requests": f"{BINARIES} --tools calls --seconds 1",
     "restart": "--no-build --rounds 1 --partitions 100",
     "security": f"{BINARIES} --acl-rate 5MB/s --flood-rate 1MB/s --key-type ec --seconds 1 --runs 1",
-    "server": f"{BINARY} --cases all --file-systems ext4 --shards 2 --partitions 20 --gap 0.2 --cache-mib 16 --warmup 8 --seconds 3",
+    "server": f"{BINARY} --cases all --file-systems ext4 --shards 2 --partitions 20 --gap 0.2 --cache-mib 16 --warmup 8 --seconds 3"
+    " --warm-max 4",
     "share-groups": f"{BINARIES} --only workers --rounds 1 --warmup-rounds 0 --seconds 1 --workers 2 --data target --out results/share",
     "sizing": "--cases lost-broker --warmup 5 --duration 10",
     "tiering": f"{BINARY} --baseline target/release/corelog --store file --rounds 1 --seconds 2 --rate 5 --segment-mb 2 --read-mb 40"

@@ -29,6 +29,16 @@ FILL_RECORD_BYTES = 256 << 10
 BACKLOG_CACHES = 6
 
 
+# The loads of the case `loads`: flags of corelog-perf, partitions, and the share of the limit for which a JVM warms up at least. Its cost
+# has plateaus while it compiles, so a load that reaches new code gets a minimum.
+LOADS = {
+    "30 MB/s": ("--rate 30MB/s", 16, 0.4),
+    "10 MB/s with keys": ("--rate 10MB/s --keys uniform", 100, 0),
+    "10 MB/s in transactions": ("--rate 10MB/s --transaction-duration 100ms", 16, 0.3),
+    "1 MB/s": ("--rate 1MB/s", 16, 0),
+}
+
+
 def latency(label: str, values_ms: Sequence[float]) -> Figures:
     return {f"{label} p50, ms": percentile(values_ms, 50), f"{label} p99, ms": percentile(values_ms, 99)}
 
@@ -64,6 +74,33 @@ def main(cluster: Cluster) -> Figures:
     }
 
 
+def loads(cluster: Cluster) -> Figures:
+    setup = cluster.setup
+    figures: Figures = {}
+    for number, (name, (flags, partitions, jit_share_min)) in enumerate(LOADS.items()):
+        load = generator.Load(cluster, f"{flags} --acks all --idempotence --linger-ms 5", f"load-{number}", partitions)
+        own: Figures = {}
+        if setup.product == KAFKA and setup.jit_s_max:
+            warm_up = load.warm_up(jit_share_min * setup.jit_s_max, setup.jit_s_max)
+            own |= {"warm-up, s": warm_up.seconds(), "steady": int(warm_up.is_steady)}
+        with load.running() as step:
+            usage = cluster.measure(setup.seconds)
+        # After a slow sync, the window outlasts the load.
+        payload_bytes = step["acked_mb_per_s"] * 1e6 * min(usage.seconds, setup.seconds + generator.MARGIN_S)
+        own |= {
+            "acknowledged MB/s": step["acked_mb_per_s"],
+            "CPU-s/GB of all brokers": usage.cpu_s * setup.brokers / (payload_bytes / 1e9),
+            "write factor": usage.disk.written_bytes / share_of_broker(payload_bytes, setup.replicas, setup.brokers),
+            "disk operations/s": usage.disk.operations / usage.seconds,
+        }
+        latencies = {"ack": step["publish_latency"], "end-to-end": step["end_to_end_latency"]}
+        if transactions := step.get("transactions"):
+            latencies["commit"] = transactions["commit_latency"]
+        own |= {f"{kind} {rank}, ms": summary[f"{rank}_ms"] for kind, summary in latencies.items() for rank in ("p50", "p99")}
+        figures |= {f"{name}: {label}": value for label, value in own.items()}
+    return figures
+
+
 def quiet(cluster: Cluster) -> Figures:
     setup = cluster.setup
     topic = schedule.Topic("quiet", setup.partitions, setup.gap_s)
@@ -87,7 +124,7 @@ def write_factor(cluster: Cluster) -> Figures:
     setup = cluster.setup
     # A single broker syncs acks=all before the ack, which is another promise than Kafka's.
     acks = "all" if setup.replicas > 1 else "1"
-    with generator.running(cluster, f"--rate {setup.mb_per_s}MB/s --acks {acks} --linger-ms 5") as step:
+    with generator.Load(cluster, f"--rate {setup.mb_per_s}MB/s --acks {acks} --linger-ms 5").running() as step:
         usage = cluster.measure(setup.seconds)
     payload_bytes = share_of_broker(step["acked_mb_per_s"] * 1e6 * usage.seconds, setup.replicas, setup.brokers)
     return {"write factor": usage.disk.written_bytes / payload_bytes, **usage.figures(), "ack p99, ms": step["publish_latency"]["p99_ms"]}
@@ -96,7 +133,7 @@ def write_factor(cluster: Cluster) -> Figures:
 def commits(cluster: Cluster) -> Figures:
     setup = cluster.setup
     flags = f"--rate {setup.mb_per_s}MB/s --acks all --idempotence --transaction-duration {setup.transaction_ms}ms"
-    with generator.running(cluster, flags) as step:
+    with generator.Load(cluster, flags).running() as step:
         usage = cluster.measure(setup.seconds)
     transactions = step["transactions"]
     commits_per_s = transactions["commits_per_s"]
@@ -115,7 +152,7 @@ def busy_disk(cluster: Cluster) -> Figures:
     # A fixed rate above the disk's would build up a backlog without end.
     rate = "max" if 0 < setup.disk_mb_per_s <= setup.mb_per_s else f"{setup.mb_per_s}MB/s"
     flags = f"--rate {rate} --batch-bytes {setup.batch_bytes}B --acks 1 --producers {BUSY_PRODUCERS}"
-    with generator.running(cluster, flags) as step, concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with generator.Load(cluster, flags).running() as step, concurrent.futures.ThreadPoolExecutor(1) as pool:
         meter = Meter(cluster)
         probe = pool.submit(stalls.api_versions_ms, cluster.members[0].bootstrap, 2 * setup.shards, setup.seconds)
         sleeps = stalls.sample_sleeps(cluster.pids[0], setup.seconds) if setup.product == CORELOG else {}
@@ -212,6 +249,7 @@ class Case:
 CASES = {
     "main": Case(main, Setup(brokers=3, partitions=2000, mb_per_s=2, gap_s=5, warmup_s=60, seconds=60)),
     "quiet": Case(quiet, Setup(partitions=300, warmup_s=20, seconds=60)),
+    "loads": Case(loads, Setup(brokers=3, warmup_s=5)),
     "write-factor": Case(write_factor, Setup(warmup_s=5)),
     "commits": Case(commits, Setup(brokers=3, mb_per_s=10, warmup_s=20)),
     "busy-disk": Case(busy_disk, Setup(partitions=100, disk_mb_per_s=12, mb_per_s=12, disk_mib=8 << 10, seconds=20)),

@@ -60,15 +60,15 @@ class Cluster:
 
     def measure(self, seconds: float) -> Usage:
         """Watches the running load. The window starts and ends with a sync, so it counts the writes that the page cache delays."""
-        self._sync()
+        self.sync()
         meter = Meter(self)
         end_s = meter.start_s + seconds
         while (left_s := end_s - time.monotonic()) > 1:
             time.sleep(min(left_s, WRITE_BACK_INTERVAL_S))
-            self._sync()
+            self.sync()
         return meter.read()
 
-    def _sync(self) -> None:
+    def sync(self) -> None:
         run("sync", "--file-system", *(each.path for each in self.disks))
 
     def require_running(self) -> None:

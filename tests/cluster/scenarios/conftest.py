@@ -3,5 +3,5 @@ import pytest
 
 @pytest.fixture(scope="session")
 def binary(optimized_binary: str) -> str:
-    """Debug builds of several brokers would take most of the CPU time of the default tier."""
+    """Also in the long tier."""
     return optimized_binary

@@ -14,7 +14,7 @@ NOT_TESTED = "# Not tested: "
 BUILD_COMMANDS = ("git clone ", "cargo ", "scripts/quickstart", "scripts/test", "scripts/reproduce")
 # Sizing needs a valid run and a disk baseline. At a fixed rate, a busy machine would send late and make the run invalid.
 SHORT_LOAD = "--rate max --duration 300ms --warmup 0s --read-duration 0s --baseline-seconds 10ms --baseline-bytes 8MiB"
-TIMEOUT_S = 900
+TIMEOUT_S = 1500
 
 
 def commands(markdown: str) -> list[str]:
@@ -44,8 +44,9 @@ def shown_outputs(markdown: str) -> list[ShownOutput]:
 
 def with_short_load(line: str) -> str:
     """Replaces the rate and the duration of a benchmark, and leaves other commands as they are."""
-    if not line.startswith(("corelog-perf run", "corelog-perf local")):
+    if not line.startswith(("corelog-perf run", "corelog-perf local", "corelog-perf versus")):
         return line
+    line = line.replace("corelog-perf versus", "corelog-perf versus --runs 1 --warm 0s")
     return re.sub(r" --(rate|duration|warmup) \S+| #.*", "", line) + " " + SHORT_LOAD
 
 
@@ -54,7 +55,8 @@ def run_in_bash(lines: list[str], binary: str, folder: pathlib.Path) -> subproce
 
     In its own network namespace, a page can use its fixed ports and reaches nothing else. Its processes end with its PID namespace.
     """
-    (folder / "scripts").symlink_to(CHECKOUT / "scripts")
+    for name in ("scripts", "perf"):
+        (folder / name).symlink_to(CHECKOUT / name)
     (folder / "page.sh").write_text("\n".join([f"source '{CHECKOUT}/tests/pages/prelude.sh'", *lines, ""]))
     path = f"{pathlib.Path(binary).parent}:{os.environ['PATH']}"
     namespaces = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]

@@ -11,6 +11,8 @@ from testkit.cluster import has
 
 SECURITY_STEPS = "\n## Set up a cluster\n"
 START_BROKER = "in_other_terminal corelog broker --data ./corelog-data"
+# A second Corelog stands in for the README's Kafka.
+START_OTHER_SIDE = "in_other_terminal corelog broker --data other --set listeners=PLAINTEXT://127.0.0.1:19092"
 
 
 def page(name):
@@ -52,13 +54,15 @@ def test_a_failing_command_fails_its_page(binary, folder):
 def test_the_readme_works_with_short_benchmarks(optimized_binary, folder):
     lines = commands(page("README.md"))
     assert any(line.startswith("corelog-perf ") for line in lines), lines
-    run_in_bash([with_short_load(line) for line in lines], optimized_binary, folder)
+    run_in_bash([START_OTHER_SIDE, *map(with_short_load, lines)], optimized_binary, folder)
+    has((folder / "decision.html").read_text(), "kafka", "corelog", "per month")
 
 
 @pytest.mark.long
 @pytest.mark.alone
+@pytest.mark.timeout(1800)
 def test_the_readme_works_with_its_full_benchmarks(optimized_binary, folder):
-    run_in_bash(commands(page("README.md")), optimized_binary, folder)
+    run_in_bash([START_OTHER_SIDE, *commands(page("README.md"))], optimized_binary, folder)
 
 
 def test_the_secured_test_cluster_serves_kcat_and_its_console(optimized_binary, folder):

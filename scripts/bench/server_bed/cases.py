@@ -32,9 +32,9 @@ BACKLOG_CACHES = 6
 # The loads of the case `loads`: flags of corelog-perf, partitions, and the share of the limit for which a JVM warms up at least. Its cost
 # has plateaus while it compiles, so a load that reaches new code gets a minimum.
 LOADS = {
-    "30 MB/s": ("--rate 30MB/s", 16, 0.4),
+    "30 MB/s": ("--rate 30MB/s", 16, 0.5),
     "10 MB/s with keys": ("--rate 10MB/s --keys uniform", 100, 0),
-    "10 MB/s in transactions": ("--rate 10MB/s --transaction-duration 100ms", 16, 0.3),
+    "10 MB/s in transactions": ("--rate 10MB/s --transaction-duration 100ms", 16, 0.15),
     "1 MB/s": ("--rate 1MB/s", 16, 0),
 }
 

@@ -35,7 +35,7 @@ class Setup:
     fetch_bytes: int = 100_000
     warmup_s: float = 10
     seconds: float = 30
-    jit_s_max: float = 180
+    jit_s_max: float = 480
 
     @property
     def replicas(self) -> int:

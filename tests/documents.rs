@@ -90,7 +90,9 @@ fn attribute_values<'a>(page: &'a str, name: &str) -> Vec<&'a str> {
 
 #[test]
 fn every_link_and_anchor_in_the_stored_pages_resolves() {
-    let kept = tracked_files("results");
+    let kept = ["results", "tests/releases/reports"]
+        .map(tracked_files)
+        .concat();
     let read = |path: &Path| fs::read_to_string(path).expect("the page reads");
     let mut count = 0;
     for file in kept.iter().filter(|file| file.ends_with(".html")) {

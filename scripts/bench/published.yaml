@@ -1,4 +1,4 @@
-# The cases of the README's chart, with default topic configs. Every record is also consumed.
+# The cases of one broker in docs/results.md, with default topic configs. Every record is also consumed.
 # Each run's --warmup fills the cache that --headline gives Corelog.
 cases:
   # The published runs leave it out: on a virtual machine, it compares how long the disk and the page cache can burst.

@@ -265,6 +265,9 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
 
 /// The largest batch that the topic accepts. `None` if the user may not describe its configs.
 fn batch_limit_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
+    if !cluster.may_describe_configs(topic).ok()? {
+        return None;
+    }
     let configs = cluster
         .describe_configs(&Resource::Topic(topic.to_owned()))
         .ok()?;

@@ -7,15 +7,18 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     ApiKey, DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+    MetadataRequest,
 };
 
 use corelog_base::model::NodeId;
 
+use super::acls::Operation;
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
-use super::metadata::text;
+use super::metadata::{text, topic_name};
 
 /// The resource that a config belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -185,6 +188,18 @@ impl Cluster {
         resource: &Resource,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_target(&Target::of(resource))
+    }
+
+    /// Whether the user may describe a topic's configs. Unlike an attempt, this is not logged as a denial. Needs Kafka 2.3.
+    pub fn may_describe_configs(&mut self, topic: &str) -> Result<bool, ClientError> {
+        let wanted = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![wanted]))
+            .with_allow_auto_topic_creation(false)
+            .with_include_topic_authorized_operations(true);
+        let response = self.ask(&self.contact(), |broker| broker.call(&request))?;
+        let bit = 1 << Operation::DescribeConfigs.code();
+        Ok((response.topics.iter()).any(|topic| topic.topic_authorized_operations & bit != 0))
     }
 
     pub fn describe_group_configs(&mut self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {

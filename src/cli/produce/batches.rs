@@ -77,7 +77,9 @@ impl Batches {
 
     /// Whether the open batches must be sent before `record` is added. A large record could otherwise push its batch over `max.message.bytes`.
     pub(super) fn must_precede(&self, record: &InputRecord) -> bool {
-        self.oldest.is_some() && record.payload_bytes() >= self.batch_bytes
+        let added = self.headers.iter();
+        let added_bytes: usize = added.map(|(name, value)| name.len() + value.len()).sum();
+        self.oldest.is_some() && record.payload_bytes() + added_bytes >= self.batch_bytes
     }
 
     /// Adds the record to its partition's batch. The caller prefixes an error message with "line N".
@@ -194,6 +196,19 @@ mod tests {
             let sizes = Vec::from_iter(batches.take().1.values().map(Bytes::len));
             assert!(matches!(sizes[..], [40_000..100_000]), "{sizes:?}");
         }
+    }
+
+    #[test]
+    fn a_record_that_the_added_headers_make_large_gets_its_own_batch() {
+        let headers = vec![("h".to_owned(), "x".repeat(300))];
+        let mut batches = Batches::new("t", 1, None, Codec::None, headers);
+        batches.stay_below(1_000);
+        push(&mut batches, None, Some(b"a"));
+        let record = InputRecord {
+            value: Some([0; 399][..].into()),
+            ..InputRecord::default()
+        };
+        assert!(!batches.is_full() && batches.must_precede(&record));
     }
 
     #[test]

@@ -59,6 +59,15 @@ def test_a_client_without_rights_is_denied_every_version_of_every_api(binary, fo
         assert re.search(r"access denied.*User:ANONYMOUS.*127\.0\.0\.2.*Write.*Topic.*secret", log), log
 
 
+def test_corelog_produce_causes_no_denial_for_a_user_who_may_not_describe_configs(binary, folder):
+    with started(binary, folder, SETTINGS) as broker, Admin(broker.bootstrap) as admin:
+        admin.create("orders")
+        admin.grant(acl("Topic", "DescribeConfigs", "orders", host="*", allows=False))
+        (folder / "lines").write_text("a\n")
+        run(binary, "produce", "orders", "--file", folder / "lines", "--bootstrap", broker.bootstrap)
+        assert metric(broker, "authorization_denials_total") == 0
+
+
 def test_a_removed_acl_holds_for_open_connections_long_polls_and_fetch_sessions(binary, folder):
     with started(binary, folder, SETTINGS) as broker, Admin(broker.bootstrap) as admin, SchemaWire(broker.bootstrap, CLIENT_HOST) as client:
         target, kept = admin.create("orders"), admin.create("kept")

@@ -349,6 +349,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::StaleReplicaReused
         | Planted::RemovedReplicaNotRevoked
         | Planted::RestartedReplicaTrusted
+        | Planted::UncleanElectionByDefault
         | Planted::RestoredReplicaContinues
         | Planted::CreatedBeforeDeletionIsKnown
         | Planted::PowerLostStaysElectable => Kind::Copies,
@@ -455,6 +456,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::RemovedReplicaNotRevoked => (11, &["valid journal entries overlap"]),
         Planted::PowerLostStaysElectable => (0, &["may have lost records is eligible"]),
         Planted::RestartedReplicaTrusted => (1, STALE_LEADER),
+        Planted::UncleanElectionByDefault => (1, &["an unclean election that no config allows"]),
         Planted::AbortedRecordRead => (0, ABORTED_READ),
         Planted::ReadBeyondLastStableOffset => (1, ABORTED_READ),
         Planted::MarkerNotRetried => (0, &["a transaction is visible in part"]),

@@ -102,6 +102,8 @@ pub enum Planted {
     PowerLostStaysElectable,
     /// An eligible replica (ELR) whose broker crashed can become the leader without its log being compared with another replica's.
     RestartedReplicaTrusted,
+    /// Under default configs, a read-only leader is elected uncleanly instead of waiting for a second replica.
+    UncleanElectionByDefault,
     /// A broker whose disk hangs continues to offer itself as a leader.
     HungDiskKeepsLeading,
     /// A coordinator treats a write that timed out as if it were not in the log.
@@ -249,6 +251,7 @@ impl Planted {
         Self::FollowerRejectsLaterOffset,
         Self::PowerLostStaysElectable,
         Self::RestartedReplicaTrusted,
+        Self::UncleanElectionByDefault,
         Self::HungDiskKeepsLeading,
         Self::TimedOutGroupWriteDropped,
         Self::MarkersNotResent,

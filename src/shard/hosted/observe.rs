@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::TopicPartition;
+use corelog_io::planted::Planted;
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_partition::recovery::action::Action;
 use corelog_partition::recovery::facts::{Configs, Disk, Facts, LogFacts, Metadata, Stream};
@@ -58,7 +59,8 @@ impl HostedPartition {
         let (replica, config, image) = (self.replica(), self.config(), context.newest_image());
         let (log, damage) = (replica.log(), self.health().damage());
         let (end, transactions) = (replica.log_end(), replica.producers().transactions());
-        let timeout_ms = context.config().replication.unclean_recovery_timeout_ms;
+        let timeout_ms = (context.config().replication.unclean_recovery_timeout_ms)
+            .or(Planted::UncleanElectionByDefault.is_here().then_some(0));
         let facts = Facts {
             me: context.me(),
             log: LogFacts {

@@ -185,6 +185,17 @@ fn check_copies(
             "a leader is verified and unverified in one epoch",
         ),
         (
+            !is_next_image
+                || !was.has_unverified_leader()
+                || is.leader_epoch == was.leader_epoch
+                || is.unclean_election_epoch() != Some(is.leader_epoch)
+                || is_allowed_unclean_election
+                || (after.broker_settings(None))
+                    .get("unclean.recovery.timeout.ms")
+                    .is_some(),
+            "a read-only leader's wait ends by an unclean election that no config allows",
+        ),
+        (
             is.isr.iter().all(|it| after.nodes().serves(*it)),
             "a fenced broker is in sync",
         ),

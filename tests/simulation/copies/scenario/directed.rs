@@ -22,7 +22,9 @@ impl Scenario {
                 | Planted::TruncationSkipped,
             ) => Self::isolate_leader,
             Some(Planted::LeaseFromAnswer) => Self::answer_leader_late,
-            Some(Planted::RestartedReplicaTrusted) => Self::damage_one_of_all_killed,
+            Some(Planted::RestartedReplicaTrusted | Planted::UncleanElectionByDefault) => {
+                Self::damage_one_of_all_killed
+            }
             Some(Planted::MissingRingIgnored) => Self::damage_journals,
             Some(Planted::CachingMarkIgnored) => Self::cache_writes,
             Some(Planted::DurableAcrossHole) => Self::stall_all_segment_writes,

@@ -74,6 +74,7 @@ class TestChartValues:
             ("podSecurityContext.runAsUserr=1", "runAsUserr"),
             ("podSecurityContext.fsGroup=staff", "fsGroup"),
             ("openShift=maybe", "openShift"),
+            ("sasl.secretName=s,prometheus.podMonitor=true", "prometheus.podMonitor: would send the super user's password unencrypted"),
         ],
     )
     def test_a_mistake_is_refused_by_name(self, helm, flags, named):
@@ -109,7 +110,7 @@ class TestChartValues:
     @pytest.mark.parametrize(
         ("flags", "scheme", "logs_in"),
         [
-            ("sasl.secretName=s", "http", True),
+            (r"sasl.secretName=s,config.admin\.security\.protocol=SASL_PLAINTEXT", "http", True),
             ("tls.secretName=t", "https", False),
             (r"tls.secretName=t,sasl.secretName=s,config.admin\.security\.protocol=PLAINTEXT", "http", False),
         ],
@@ -122,6 +123,12 @@ class TestChartValues:
         assert broker["readinessProbe"]["httpGet"]["scheme"] == scheme.upper()
         [files] = (found["data"] for found in objects(done, "ConfigMap") if "perf.json" in found["data"])
         assert json.loads(files["perf.json"])["metrics_user"] == ("admin" if logs_in else "")
+
+    def test_nothing_sends_the_super_users_password_unencrypted_by_default(self, helm):
+        done = helm("template", "corelog", "--set=sasl.secretName=s")
+        [files] = (found["data"] for found in objects(done, "ConfigMap") if "perf.json" in found["data"])
+        perf = json.loads(files["perf.json"])
+        assert (perf["broker_metrics"], perf["metrics_user"]) == ([], "")
 
     @pytest.mark.parametrize("flag", ["sasl.secretName=s", "external.withoutLogin=true", "external.loadBalancerSourceRanges={10.0.0.0/8}"])
     def test_a_login_or_one_value_admits_external_clients(self, helm, flag):

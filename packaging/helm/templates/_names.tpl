@@ -57,6 +57,11 @@ labels: {{- include "corelog.labels" . | nindent 2 }}
 {{ get .Values.config "admin.security.protocol" | default (include "corelog.protocol" .) | upper }}
 {{- end }}
 
+{{/* Not empty if reading the metrics would send the super user's password unencrypted, and the operator has not chosen that. */}}
+{{- define "corelog.metricsExposePassword" -}}
+{{ if and (eq (include "corelog.adminProtocol" .) "SASL_PLAINTEXT") (not (get .Values.config "admin.security.protocol")) }}yes{{ end }}
+{{- end }}
+
 {{- define "corelog.adminScheme" -}}
 {{ if hasSuffix "SSL" (include "corelog.adminProtocol" .) }}https{{ else }}http{{ end }}
 {{- end }}

@@ -54,6 +54,10 @@
 {{- if and $values.sasl.superUsers (not $values.sasl.secretName) -}}
   {{- $problems = append $problems "sasl.secretName: is required with sasl.superUsers; without it there are no logins" -}}
 {{- end -}}
+{{- if and $values.prometheus.podMonitor (include "corelog.metricsExposePassword" .) -}}
+  {{- $advice := "set tls.secretName, or admin.security.protocol in config: PLAINTEXT for open metrics, or SASL_PLAINTEXT to send it" -}}
+  {{- $problems = append $problems (print "prometheus.podMonitor: would send the super user's password unencrypted; " $advice) -}}
+{{- end -}}
 {{- if and (or $values.tieredStorage.endpoint $values.tieredStorage.secretName) (not $values.tieredStorage.url) -}}
   {{- $problems = append $problems "tieredStorage.url: is required with an endpoint or a Secret" -}}
 {{- end -}}

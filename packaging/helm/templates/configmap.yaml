@@ -14,4 +14,8 @@ data:
     {{- $urls = append $urls (printf "%s://%s-%d.%s:9644" (include "corelog.adminScheme" $) (include "corelog.name" $) $id (include "corelog.domain" $)) }}
   {{- end }}
   {{- $user := eq (include "corelog.adminProtocol" .) "SASL_PLAINTEXT" | ternary .Values.sasl.username "" }}
+  {{- if include "corelog.metricsExposePassword" . }}
+    {{- $urls = list }}
+    {{- $user = "" }}
+  {{- end }}
   perf.json: {{ dict "pod" $pod "broker_metrics" $urls "metrics_user" $user | toJson | quote }}

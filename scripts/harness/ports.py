@@ -9,9 +9,11 @@ import socket
 import threading
 
 BLOCK_SIZE = 200
+# The data in tests/releases/ has peer addresses in these blocks. A node that starts from it connects there, and must not reach another test.
+STORED_BLOCK_STARTS = [21_600, 21_800, 26_800, 27_400, 27_800, 28_200, 28_400]
 # scripts/reproduce starts at port 23000 by default.
 # A broker's default peer port is 1,111 above its client port, and must not be ephemeral either.
-BLOCK_STARTS = [start for start in range(20_000, 31_600, BLOCK_SIZE) if start != 23_000]
+BLOCK_STARTS = [start for start in range(20_000, 31_600, BLOCK_SIZE) if start not in (23_000, *STORED_BLOCK_STARTS)]
 
 _mutex = threading.Lock()
 _block_locks: list[socket.socket] = []

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from harness.group_wire import blob, int64
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
-from harness.replicated import Replicated, crc32c, elect_preferred
+from harness.replicated import NOT_ENOUGH_REPLICAS, Replicated, crc32c, elect_preferred
 from testkit.cluster import QUIET, corelog
 
 SETTINGS = ["broker.session.timeout.ms=4000", "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=200"]
@@ -85,7 +85,8 @@ def test_a_rebuilt_replica_does_not_revive_an_expired_producer(binary: str, fold
         rebuild(cluster, p0, 1)
         until("the rebuilt replica leads", lambda: elect_preferred(cluster.clients[2]) or p0.state(1).leader == 1)
         append(p0, keyed("other"))
-        assert p0.produce(1, keyed("new", producer, 2))[0] == 0
+        # A forgotten producer continues after one retriable error.
+        assert [p0.produce(1, keyed("new", producer, 2))[0] for _ in range(2)] == [NOT_ENOUGH_REPLICAS, 0]
 
 
 def test_every_producer_codec_is_stored_in_the_codec_of_the_topic(binary: str, folder: pathlib.Path) -> None:

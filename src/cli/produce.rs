@@ -265,7 +265,7 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
 
 /// The largest batch that the topic accepts. `None` if the user may not describe its configs.
 fn batch_limit_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
-    if !cluster.may_describe_configs(topic).ok()? {
+    if cluster.may_describe_configs(topic).is_ok_and(|may| !may) {
         return None;
     }
     let configs = cluster

@@ -20,6 +20,9 @@ use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
 use super::metadata::{text, topic_name};
 
+/// The first version of Metadata that lists a topic's authorized operations.
+const AUTHORIZED_OPERATIONS_SINCE: i16 = 8;
+
 /// The resource that a config belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
@@ -190,14 +193,16 @@ impl Cluster {
         self.describe_target(&Target::of(resource))
     }
 
-    /// Whether the user may describe a topic's configs. Unlike an attempt, this is not logged as a denial. Needs Kafka 2.3.
+    /// Whether the user may describe a topic's configs. Unlike an attempt, this is not logged as a denial. Fails before Kafka 2.3.
     pub fn may_describe_configs(&mut self, topic: &str) -> Result<bool, ClientError> {
         let wanted = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
         let request = MetadataRequest::default()
             .with_topics(Some(vec![wanted]))
             .with_allow_auto_topic_creation(false)
             .with_include_topic_authorized_operations(true);
-        let response = self.ask(&self.contact(), |broker| broker.call(&request))?;
+        let response = self.ask(&self.contact(), |broker| {
+            broker.call_between(&request, AUTHORIZED_OPERATIONS_SINCE, i16::MAX)
+        })?;
         let bit = 1 << Operation::DescribeConfigs.code();
         Ok((response.topics.iter()).any(|topic| topic.topic_authorized_operations & bit != 0))
     }

@@ -55,6 +55,14 @@ def test_a_release_is_captured_with_the_documented_rights_replayed_and_checked(b
         assert lacking == ({"users", "quotas"} if version in ("1.1", "2.3") else set())
 
 
+def test_corelog_produce_keeps_to_the_topics_limit_on_a_release_that_lists_no_rights(binary, folder):
+    (folder / "lines").write_text(f"{'x' * 99}\n" * 1000)
+    with OldKafka("1.1", folder / "kafka", settings=["message.max.bytes=10000"]) as kafka:
+        run(binary, "topic", "create", "small", "-b", kafka.bootstrap)
+        run(binary, "produce", "small", "--file", folder / "lines", "-b", kafka.bootstrap)
+        assert run(binary, "consume", "small", "--until-end", "-b", kafka.bootstrap).count("x" * 99) == 1000
+
+
 def test_a_pinned_message_format_is_named_and_costs_few_bytes(binary, folder):
     with OldKafka("2.3", folder / "kafka", settings=["log.message.format.version=0.10.2"]) as kafka:
         with loaded(kafka.bootstrap, [Stream("old", 1, 500, 1000)], folder):

@@ -1,4 +1,4 @@
-"""Which local files scripts/kubernetes-perf copies to its coordinator."""
+"""What scripts/kubernetes-perf checks, and which local files it copies to its coordinator."""
 
 import io
 import pathlib
@@ -48,3 +48,11 @@ def test_only_the_flags_for_earlier_reports_upload_a_directory(upload):
 def test_the_workers_accept_the_topics_that_the_command_names():
     command = ["run", "--topic", "a", "--topic-config=b=c", "--topics", "2", "--topic-prefix=d-"]
     assert SCRIPT["topic_flags"](command) == ["--topic=a", "--topic=d-"]
+
+
+@pytest.mark.parametrize("subcommand", ["unit-costs", "reproduce"])
+def test_only_run_works_without_the_brokers_metrics(subcommand):
+    SCRIPT["check_metrics"]({"broker_metrics": []}, ["run"])
+    SCRIPT["check_metrics"]({"broker_metrics": ["http://broker:9644"]}, [subcommand])
+    with pytest.raises(SCRIPT["Failure"], match=r"admin\.security\.protocol"):
+        SCRIPT["check_metrics"]({"broker_metrics": []}, [subcommand])

@@ -9,7 +9,7 @@ import socket
 import threading
 
 BLOCK_SIZE = 200
-# The data in tests/releases/ has peer addresses in these blocks. A node that starts from it connects there, and must not reach another test.
+# The data in tests/releases/ has peer addresses in these blocks. Its nodes connect there, and must not reach another test.
 STORED_BLOCK_STARTS = [21_600, 21_800, 26_800, 27_400, 27_800, 28_200, 28_400]
 # scripts/reproduce starts at port 23000 by default.
 # A broker's default peer port is 1,111 above its client port, and must not be ephemeral either.

@@ -1,13 +1,16 @@
 """A cluster that scripts/cluster runs."""
 
 import contextlib
+import functools
+import importlib.machinery
+import importlib.util
+import io
 import json
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import sys
 import time
 import urllib.request
 
@@ -26,6 +29,24 @@ def run(*command, code=0):
     done = subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=2 * WAIT_S)
     assert done.returncode == code, f"{command[1:]} ended with {done.returncode}: {done.stdout}"
     return done.stdout
+
+
+@functools.cache
+def load_script():
+    loader = importlib.machinery.SourceFileLoader("cluster_script", str(SCRIPT))
+    module = importlib.util.module_from_spec(importlib.util.spec_from_loader(loader.name, loader))
+    loader.exec_module(module)
+    return module
+
+
+def run_script(*arguments):
+    """Like `run(SCRIPT, ...)`, in this process. A new Python for each step would double a cluster test's CPU time."""
+    script, said = load_script(), io.StringIO()
+    try:
+        script.main(list(map(str, arguments)), said, said)
+    except (script.Failure, OSError) as failure:
+        raise AssertionError(f"scripts/cluster: {failure}") from None
+    return said.getvalue()
 
 
 def until(what, holds):
@@ -58,7 +79,7 @@ class LocalCluster:
         self.script("stop")
 
     def script(self, command, *arguments):
-        said = run(sys.executable, SCRIPT, command, self.folder, *arguments)
+        said = run_script(command, self.folder, *arguments)
         for node, pid, client, admin in re.findall(r"^node (\d+) pid (\d+) client (\S+) admin (\S+)$", said, re.M):
             self.pids[int(node)], self.admins[int(node)] = int(pid), admin
             io_backend.note(int(pid))

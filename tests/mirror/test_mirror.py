@@ -1,5 +1,6 @@
 """The rules of `corelog mirror`, with one broker on each side. The source is Corelog, and in the long tier also Apache Kafka."""
 
+import itertools
 import json
 import os
 import shutil
@@ -311,7 +312,9 @@ class Rules:
     def test_a_backlog_of_more_batches_than_a_request_takes_is_copied(self, pair):
         pair.source.create("tiny", partitions=2)
         producer = pair.source.producer(batch_num_messages=1, enable_idempotence=False, acks=1)
-        send(producer, "tiny", range(17_000), partition=0)
+        # Each batch is a request. On a busy machine, Kafka does not answer them all within one wait.
+        for values in itertools.batched(range(17_000), 1_000, strict=True):
+            send(producer, "tiny", values, partition=0)
         send(producer, "tiny", range(100), partition=1)
         pair.copy("tiny", 2)
         assert pair.target.records("tiny") == pair.source.records("tiny")

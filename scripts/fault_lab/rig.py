@@ -177,7 +177,6 @@ class Rig:
             time.sleep(0.01)
 
     def _reap(self, broker: int, expected_code: int | None) -> None:
-        # The lab adopts the brokers when scripts/cluster exits.
         pid, status = os.waitpid(self.cluster.pids[broker], os.WNOHANG)
         if not pid:
             return

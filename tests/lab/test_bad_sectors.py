@@ -198,7 +198,8 @@ def test_a_bad_sector_in_any_file_without_records_loses_nothing(start_rig, stop)
 @pytest.mark.long
 @pytest.mark.parametrize("file", ["segment", "ack-buffer"])
 def test_after_a_kill_a_bad_sector_among_the_newest_records_costs_at_most_its_batches(start_rig, file):
-    rig = start_rig()
+    # An only replica that syncs acks=all bypasses the ack buffer.
+    rig = start_rig(topic_configs=["flush.only.replica=false"] * (file == "ack-buffer"))
     rig.cluster.script("kill", 1)
     if file == "segment":
         segment = [path for path in rig.partition.segments(1) if any(batches_in(path.read_bytes()))][-1]

@@ -90,4 +90,6 @@ def test_a_round_without_progress_stores_its_clients_stacks_and_names_the_file(f
 
     with pytest.raises(ClusterFailure):
         current.require_progress()
-    assert "has exited" in (folder / "round-1/stacks-2.txt").read_text()
+    # If gdb has stopped the consumers for long, their deadlock timer has fired, and those stacks have taken a number too.
+    later = pathlib.Path(current.notes[-1].removeprefix("the clients' stacks are in "))
+    assert later != path and "has exited" in later.read_text()

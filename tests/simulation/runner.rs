@@ -374,7 +374,11 @@ fn run_pinned(options: &Options) -> bool {
     for (seeds, kind) in lists {
         once_failed &= pass_again(seeds, &of(kind));
     }
-    let planted = for_all(&all_planted(), |planted| {
+    let faults = match options.short {
+        true => Vec::new(),
+        false => all_planted(),
+    };
+    let planted = for_all(&faults, |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
         let name = PlantedFault(planted).name();
         let search = (0..PLANTED_WITHIN).inspect(|seed| {

@@ -40,7 +40,7 @@ def load_script():
 
 
 def run_script(*arguments):
-    """Like `run(SCRIPT, ...)`, in this process. A new Python for each step would double a cluster test's CPU time."""
+    """Runs scripts/cluster in this process, and returns its output. A new Python for each step would double a cluster test's CPU time."""
     script, said = load_script(), io.StringIO()
     try:
         script.main(list(map(str, arguments)), said, said)

@@ -374,9 +374,10 @@ fn run_pinned(options: &Options) -> bool {
     for (seeds, kind) in lists {
         once_failed &= pass_again(seeds, &of(kind));
     }
-    let faults = match options.short {
-        true => Vec::new(),
-        false => all_planted(),
+    let faults = if options.short {
+        Vec::new()
+    } else {
+        all_planted()
     };
     let planted = for_all(&faults, |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);

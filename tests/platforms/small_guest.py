@@ -72,8 +72,13 @@ class Guest:
         """Adds both programs, with this machine's libraries."""
         for suffix in ("", "-perf"):
             run("strip", "-o", self.disk / f"bin/corelog{suffix}", f"{binary}{suffix}")
-            for library in re.findall(r"/\S+", run("ldd", f"{binary}{suffix}")):
-                self.add(library, library)
+            listed = run("ldd", f"{binary}{suffix}")
+            libraries = dict(re.findall(r"(\S+) => (/\S+)", listed))
+            # The guest has no ld.so.cache, so it would not find a library in a compiler's own directory.
+            for name, path in libraries.items():
+                self.add(path, str(pathlib.Path(libraries["libc.so.6"]).with_name(name)))
+            (loader,) = re.findall(r"^\s*(/\S+)", listed, re.MULTILINE)
+            self.add(loader, loader)
         return self
 
     def add_modules(self, kernel):

@@ -34,7 +34,7 @@ pub struct Options {
     #[arg(long, group = "which")]
     pub all_planted: bool,
 
-    /// Leaves out the planted faults, and the slow cluster seeds that once failed
+    /// Of the seeds that once failed, leaves out the slow ones of the cluster scenarios
     #[arg(long, group = "which")]
     pub short: bool,
 

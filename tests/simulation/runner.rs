@@ -374,12 +374,7 @@ fn run_pinned(options: &Options) -> bool {
     for (seeds, kind) in lists {
         once_failed &= pass_again(seeds, &of(kind));
     }
-    let faults = if options.short {
-        Vec::new()
-    } else {
-        all_planted()
-    };
-    let planted = for_all(&faults, |planted| {
+    let planted = for_all(&all_planted(), |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
         let name = PlantedFault(planted).name();
         let search = (0..PLANTED_WITHIN).inspect(|seed| {

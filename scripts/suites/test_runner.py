@@ -22,7 +22,8 @@ WHOLE |= {f"{number:04}" for number in range(170, 186)}  # share groups
 # Of 0127, only the part that allows a read of 10 KB half a second. The other part allows 30 ms, which Kafka too exceeds on two busy cores.
 PARTS = {"0127": "backoff_ms = 500"}
 # After each of its up to ten seeks, 0059's consumer pauses for the default of 1 s, and the test has a limit of 10 s.
-CLIENT_CONFIGS = {"0059": "fetch.queue.backoff.ms=100\n"}
+# When all its logins have failed, 0142's share consumer bootstraps again and cuts off its own login, which the test takes for a failure.
+CLIENT_CONFIGS = {"0059": "fetch.queue.backoff.ms=100\n", "0142": "metadata.recovery.strategy=none\n"}
 
 # The programs out of Kafka's bin/ that tests start, with their classes in Kafka's jars.
 KAFKA_TOOLS = {"kafka-topics.sh": "org.apache.kafka.tools.TopicCommand", "kafka-acls.sh": "org.apache.kafka.tools.AclCommand"}

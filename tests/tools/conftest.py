@@ -7,6 +7,19 @@ import pytest
 from harness.suite import CACHE, CHECKOUT
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
+UNDO_WAIT_S = 120
+
+
+def run_to_end(command: list[str], folder: pathlib.Path) -> tuple[int, str]:
+    """After an interruption or a timeout, `subprocess.run` would kill the script, and leave its loop devices and throttles behind."""
+    process = subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    try:
+        output, _ = process.communicate()
+    except BaseException:
+        process.terminate()
+        print(process.communicate(timeout=UNDO_WAIT_S)[0])
+        raise
+    return process.returncode, output
 
 
 class Checkout:
@@ -29,13 +42,13 @@ class Checkout:
         environment = ["env", f"PATH={os.environ['PATH']}:/usr/sbin", *["PYTHONDONTWRITEBYTECODE=1"] * as_root]
         command = [*AS_ROOT * as_root, *environment, *f"scripts/{line}".split()]
         try:
-            done = subprocess.run(command, cwd=self.path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+            code, output = run_to_end(command, self.path)
         finally:
             if as_root and AS_ROOT:
                 subprocess.run([*AS_ROOT, "chown", "--recursive", "--no-dereference", str(os.getuid()), self.path], check=True)
-        print(done.stdout)
-        assert done.returncode in codes and "Traceback (most recent call last)" not in done.stdout, line
-        return done.stdout
+        print(output)
+        assert code in codes and "Traceback (most recent call last)" not in output, line
+        return output
 
 
 @pytest.fixture

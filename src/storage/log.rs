@@ -49,6 +49,7 @@ mod writes;
 use newest_batches::NewestBatches;
 pub use read_plan::{
     Ahead, BatchPlace, Floor, NewestOf, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
+    Shortcut,
 };
 pub use writes::{JournalPart, appended_end, last_page};
 

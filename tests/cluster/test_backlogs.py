@@ -14,17 +14,19 @@ from harness.schema_wire import SchemaWire
 
 MIB = 1 << 20
 LONG = pytest.mark.long
+# With one record, a batch's first offset would be the one in its index entry.
+RECORDS_PER_BATCH = 2
 
 
 def write(cluster: LocalCluster, topic: str, partition_count: int, batch_count: int, batch_bytes: int) -> None:
     """Appends `batch_count` batches to each of the first `partition_count` partitions."""
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "batch.num.messages": 1, "acks": 1})
-    value = os.urandom(batch_bytes)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "batch.num.messages": RECORDS_PER_BATCH, "linger.ms": 60_000, "acks": 1})
+    value = os.urandom(batch_bytes // RECORDS_PER_BATCH)
     errors: list[object] = []
-    for number in range(partition_count * batch_count):
+    for number in range(partition_count * batch_count * RECORDS_PER_BATCH):
         producer.produce(topic, value, partition=number % partition_count, on_delivery=lambda error, _: errors.append(error))
     producer.flush(large_machine.TIMEOUT_S)
-    assert [str(error) for error in errors] == ["None"] * partition_count * batch_count
+    assert [str(error) for error in errors] == ["None"] * partition_count * batch_count * RECORDS_PER_BATCH
 
 
 def wait_count(cluster: LocalCluster) -> float:
@@ -40,7 +42,8 @@ def test_only_a_consumer_without_a_full_partition_waits_for_min_bytes(
     large_machine.create_topic(cluster, "orders", 4)
     write(cluster, "orders", 1, 30, 100_000)
 
-    def fetch(offset: int, wait_ms: int) -> dict[str, Any]:
+    def fetch(batch: int, wait_ms: int) -> dict[str, Any]:
+        offset = batch * RECORDS_PER_BATCH
         partitions = [{"Partition": index, "FetchOffset": 0 if index else offset, "PartitionMaxBytes": MIB} for index in range(4)]
         limits = {"MaxWaitMs": wait_ms, "MinBytes": 2 * MIB, "MaxBytes": 50 * MIB}
         topics = [{"Topic": "orders", "Partitions": partitions}]
@@ -50,7 +53,7 @@ def test_only_a_consumer_without_a_full_partition_waits_for_min_bytes(
         return sum(len(partition["Records"] or b"") for partition in response["Responses"][0]["Partitions"]) // 100_000
 
     with SchemaWire(cluster.bootstrap) as wire:
-        assert [batch_count(wire.ask("Fetch", fetch(offset, 500), 12)) for offset in (0, 10)] == [10, 10]
+        assert [batch_count(wire.ask("Fetch", fetch(batch, 500), 12)) for batch in (0, 10)] == [10, 10]
         assert wait_count(cluster) == 0
         assert batch_count(wire.ask("Fetch", fetch(25, 200), 12)) == 5
         assert wait_count(cluster) == 1
@@ -74,7 +77,7 @@ def read_from_disk(
     limits = {"max.partition.fetch.bytes": fetch_bytes, "fetch.queue.backoff.ms": 5}
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "unused", "enable.auto.commit": False} | limits)
     consumer.assign([TopicPartition("old", partition, 0) for partition in range(partition_count)])
-    for _ in range(partition_count * batch_count):
+    for _ in range(partition_count * batch_count * RECORDS_PER_BATCH):
         record = consumer.poll(large_machine.TIMEOUT_S)
         assert record is not None and not record.error()
     consumer.close()
@@ -88,6 +91,7 @@ def read_from_disk(
     ("shard_count", "partition_count", "batch_bytes", "is_restarted"),
     [
         (2, 60, 16_000, True),
+        (2, 120, 130_000, False),
         pytest.param(2, 60, 16_000, False, marks=LONG),
         pytest.param(2, 60, 500_000, True, marks=LONG),
         pytest.param(15, 60, 16_000, True, marks=LONG),

@@ -6,6 +6,7 @@ mod compressed_records;
 mod decompression_costs;
 mod kafka_dump_log;
 mod kafka_settings;
+mod large_batches;
 mod principal_rules;
 mod record_codec;
 mod record_timestamps;

@@ -1,8 +1,12 @@
 use crate::search::partition_point_from_end;
+use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 
 /// Bytes of one entry of an `.index` file.
 pub const OFFSET_INDEX_ENTRY_BYTES: usize = 8;
+
+/// Entries that are closer than this may have several small batches between them, and reading those costs little.
+const LARGE_BATCH_BYTES: u64 = 2 * PAGE_BYTES as u64;
 
 /// The location of a batch. The batch starts at `position`, and `offset` is its **last** offset. Kafka writes its entries this way, and
 /// its dump tool checks that.
@@ -131,6 +135,17 @@ impl OffsetIndex {
             .map_or(start, |at| self.expand(self.entries[at]))
     }
 
+    /// The entry whose batch probably starts at `offset`, if a large batch ends just before it. [`Self::lookup`] returns that earlier batch,
+    /// because entries hold last offsets. Only the batch's header can confirm the guess.
+    pub fn likely_start_of(&self, offset: Offset) -> Option<OffsetIndexEntry> {
+        let relative = offset.since(self.base_offset);
+        let at = (self.entries).partition_point(|entry| i64::from(entry.0) < relative);
+        let previous = self.expand(self.entries[at.checked_sub(1)?]);
+        let entry = self.expand(*self.entries.get(at)?);
+        let is_far = entry.position.0 - previous.position.0 >= LARGE_BATCH_BYTES;
+        (is_far && previous.offset.plus(1) == offset).then_some(entry)
+    }
+
     /// The last batch boundary at or before `position` that this index knows.
     pub fn boundary_at_most(&self, position: FilePosition) -> FilePosition {
         let count = self
@@ -245,6 +260,15 @@ mod tests {
         assert_eq!(index.lookup(Offset(138)), entry(119, 10_000));
         assert_eq!(index.lookup(Offset(i64::MAX)), entry(139, 20_000));
         assert_eq!(index.lookup(Offset(0)), entry(100, 0));
+    }
+
+    #[test]
+    fn only_the_offset_after_a_large_batch_has_a_likely_start() {
+        let likely = [100, 110, 119, 120, 121, 140].map(|it| index().likely_start_of(Offset(it)));
+        assert_eq!(
+            likely,
+            [None, None, None, Some(entry(139, 20_000)), None, None]
+        );
     }
 
     #[test]

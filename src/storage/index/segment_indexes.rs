@@ -100,8 +100,8 @@ impl SegmentIndexes {
         self.floor_entry(offset).position
     }
 
-    pub fn boundary_at_most(&self, position: FilePosition) -> FilePosition {
-        self.offsets.boundary_at_most(position)
+    pub fn offsets(&self) -> &OffsetIndex {
+        &self.offsets
     }
 
     pub fn floor_entry(&self, offset: Offset) -> OffsetIndexEntry {

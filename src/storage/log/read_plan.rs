@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::cache::gather;
-use crate::index::offset_index::OffsetIndexEntry;
+use crate::index::offset_index::{OffsetIndex, OffsetIndexEntry};
 use crate::index::segment_indexes::floor_by_time;
 use crate::reading::batch_selection::{Selection, Wanted, select};
 use crate::reading::byte_run::ByteRun;
@@ -72,6 +72,15 @@ pub struct SegmentRead {
     pub wanted: Wanted,
     /// The last indexed batch boundary within `max_bytes` of the floor, if the segment continues
     /// beyond those bytes.
+    pub fitting_end: Option<FilePosition>,
+    pub shortcut: Option<Shortcut>,
+}
+
+/// A later start than the floor, which saves reading a large batch again. It holds only if the batch at `entry` starts at the wanted offset.
+#[derive(Clone, Copy)]
+pub struct Shortcut {
+    pub entry: OffsetIndexEntry,
+    /// Replaces [`SegmentRead::fitting_end`].
     pub fitting_end: Option<FilePosition>,
 }
 
@@ -220,17 +229,27 @@ impl Log {
                 segment: key.segment,
                 position,
             },
-            Some((_, Selection::Needs { .. })) | None => ReadPlan::Disk(SegmentRead {
-                key,
-                path: self.segment_path(key.segment),
-                fitting_end: at
-                    .map(|at| at.plus(wanted.max_bytes.min(READ_BLOCK_BYTES) as u64))
-                    .filter(|end| *end < readable_end)
-                    .and_then(|end| self.boundary_at_most(&floor, end)),
-                floor: from.map_or(floor, |place| Floor::At(place.position)),
-                readable: self.readable(key.segment, size, self.durable()),
-                wanted,
-            }),
+            Some((_, Selection::Needs { .. })) | None => {
+                let fitting_end = |start: FilePosition| {
+                    let end = start.plus(wanted.max_bytes.min(READ_BLOCK_BYTES) as u64);
+                    self.in_index(&floor, |index| {
+                        (end < readable_end).then(|| index.boundary_at_most(end))
+                    })
+                };
+                let likely = self.in_index(&floor, |index| index.likely_start_of(wanted.offset));
+                ReadPlan::Disk(SegmentRead {
+                    key,
+                    path: self.segment_path(key.segment),
+                    fitting_end: at.and_then(fitting_end),
+                    shortcut: likely.filter(|_| from.is_none()).map(|entry| Shortcut {
+                        entry,
+                        fitting_end: fitting_end(entry.position),
+                    }),
+                    floor: from.map_or(floor, |place| Floor::At(place.position)),
+                    readable: self.readable(key.segment, size, self.durable()),
+                    wanted,
+                })
+            }
         }
     }
 
@@ -516,12 +535,16 @@ impl Log {
         Some(run)
     }
 
-    /// The last indexed batch boundary at or before `position`, in the segment of `floor`.
-    fn boundary_at_most(&self, floor: &Floor, position: FilePosition) -> Option<FilePosition> {
-        Some(match floor {
-            Floor::InIndexOf(segment) => segment.indexes_in_memory()?.boundary_at_most(position),
-            _ => self.active.indexes().offsets().boundary_at_most(position),
-        })
+    /// Searches the offset index of the segment of `floor`, if it is in memory.
+    fn in_index<T>(
+        &self,
+        floor: &Floor,
+        search: impl FnOnce(&OffsetIndex) -> Option<T>,
+    ) -> Option<T> {
+        match floor {
+            Floor::InIndexOf(segment) => search(segment.indexes_in_memory()?.offsets()),
+            _ => search(self.active.indexes().offsets()),
+        }
     }
 
     /// A batch boundary of the active segment at or before `offset`; `None` if the offset is in an older segment.

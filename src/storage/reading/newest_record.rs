@@ -75,6 +75,7 @@ impl VisibleRange<'_> {
                 path: path.clone(),
                 floor,
                 fitting_end: None,
+                shortcut: None,
                 readable: readable.clone(),
                 wanted: Wanted {
                     offset: next,

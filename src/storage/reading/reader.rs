@@ -1,6 +1,6 @@
 //! Reads batches from disk. The reader looks up a position in the sparse index, then skips from batch header to batch header.
 
-use crate::log::{Floor, SegmentRead, SegmentView};
+use crate::log::{Floor, SegmentRead, SegmentView, Shortcut};
 use crate::reading::batch_selection::{Selection, Wanted, select_in_order};
 use crate::reading::byte_run::ByteRun;
 use crate::reading::offset_order::OffsetOrder;
@@ -60,7 +60,8 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         readable,
         wanted,
         fitting_end,
-    } = read;
+        ..
+    } = take_shortcut(read, ahead).await?;
     let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
     let (mut start, base_min, first) = match floor {
         Floor::At(position) => (position, key.segment, key.segment),
@@ -125,6 +126,27 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         }
     }
     Ok(ByteRun::starting_at(start))
+}
+
+/// Moves the floor to the read's shortcut, if the header there confirms it. The previous read has usually loaded that header.
+async fn take_shortcut(mut read: SegmentRead, ahead: &ReadAhead) -> Result<SegmentRead, DiskError> {
+    let Some(Shortcut { entry, fitting_end }) = read.shortcut else {
+        return Ok(read);
+    };
+    let place = entry.position..entry.position.plus(RECORD_BATCH_HEADER_BYTES as u64);
+    let file_end = read.readable.unwritten.start();
+    if place.end > file_end {
+        return Ok(read);
+    }
+    let (run, _) = ahead.read(read.key, &read.path, place, file_end).await?;
+    let (end, next) = (entry.position, read.wanted.offset);
+    // No checksum covers a base offset, so the index must agree with it.
+    if RecordBatchHeader::parse(&run.to_contiguous())
+        .is_ok_and(|header| (header.base_offset, header.last_offset()) == (next, entry.offset))
+    {
+        (read.floor, read.fitting_end) = (Floor::AfterBatch { end, next }, fitting_end);
+    }
+    Ok(read)
 }
 
 /// Verifies the checksums of the batches from `start` to `end`, and returns the end of the valid batches before the first invalid one. Bytes
@@ -210,6 +232,7 @@ pub async fn find_by_time(
                 path: path.clone(),
                 floor,
                 fitting_end: None,
+                shortcut: None,
                 readable: readable.clone(),
                 wanted,
             };

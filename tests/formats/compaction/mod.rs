@@ -2,7 +2,7 @@
 //!
 //! `CORELOG_TEST_SEED` runs one seed.
 
-mod partition;
+pub mod partition;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -4,14 +4,15 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::index::offset_index::SegmentEnd;
 use crate::index::segment_indexes::SegmentIndexes;
 use crate::segment::segment_key::{LogId, SegmentKey};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
-use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
+use corelog_io::{blocking, executor};
 
 pub struct SealedSegment {
     base_offset: Offset,
@@ -27,9 +28,8 @@ pub struct SealedSegment {
     indexes: RefCell<Option<Rc<SegmentIndexes>>>,
     /// Whether the indexes are in their files. False if the disk was full, or if the segment was just rolled and is not sealed yet.
     are_indexes_stored: Cell<bool>,
-    /// The number of index file reads in flight.
-    loading_count: Cell<u32>,
-    loaded: Event,
+    /// Each load of the index files holds a clone on its blocking thread, which continues even if the reader is cancelled.
+    loads: Arc<()>,
     /// Whether a different segment, such as the result of a compaction, now has or is about to get the paths of this segment's files.
     is_replaced: Cell<bool>,
 }
@@ -89,8 +89,7 @@ impl SealedSegment {
             generation: 0,
             are_indexes_stored: Cell::new(indexes.is_none()),
             indexes: RefCell::new(indexes),
-            loading_count: Cell::new(0),
-            loaded: Event::new(),
+            loads: Arc::default(),
             is_replaced: Cell::new(false),
         }
     }
@@ -171,12 +170,12 @@ impl SealedSegment {
                 source: std::io::ErrorKind::NotFound.into(),
             });
         }
-        let load = move || SegmentIndexes::load(&directory, base_offset, end, interval_bytes);
-        self.loading_count.set(self.loading_count.get() + 1);
-        let indexes = corelog_io::blocking::run(load).await;
-        self.loading_count.set(self.loading_count.get() - 1);
-        self.loaded.notify();
-        let (indexes, is_stored) = indexes?;
+        let loads = self.loads.clone();
+        let load = blocking::run(move || {
+            let _in_flight = loads;
+            SegmentIndexes::load(&directory, base_offset, end, interval_bytes)
+        });
+        let (indexes, is_stored) = load.await?;
         self.are_indexes_stored.set(is_stored);
         let indexes = Rc::new(indexes);
         *self.indexes.borrow_mut() = Some(indexes.clone());
@@ -187,8 +186,8 @@ impl SealedSegment {
     /// reader that still needs to load the indexes gets an error, and looks for the segment that has replaced this segment.
     pub async fn retire(&self) {
         self.is_replaced.set(true);
-        while self.loading_count.get() > 0 {
-            self.loaded.wait().await;
+        while Arc::strong_count(&self.loads) > 1 {
+            executor::next_tick().await;
         }
     }
 
@@ -217,5 +216,35 @@ impl SealedSegment {
     /// Records that the indexes are in their files.
     pub fn note_indexes_stored(&self) {
         self.are_indexes_stored.set(true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_segment_retires_after_a_reader_was_cancelled_while_it_loaded_the_indexes() {
+        let directory = tempfile::tempdir().unwrap();
+        let (base, size) = (Offset::ZERO, FilePosition::ZERO);
+        let segment = SealedSegment::new(
+            directory.path(),
+            base,
+            base,
+            size,
+            TimestampMs::NONE,
+            4096,
+            None,
+        );
+        executor::block_on(async {
+            let mut load = Box::pin(segment.indexes());
+            drop(load.as_mut().poll(&mut Context::from_waker(Waker::noop())));
+            drop(load);
+            let retired = executor::timeout(Duration::from_secs(60), segment.retire());
+            assert!(retired.await.is_ok());
+        });
     }
 }

@@ -118,3 +118,17 @@ def test_a_single_reader_gets_whole_blocks(start_cluster: StartCluster, binary: 
     launcher = large_machine.launcher(binary, folder, [large_machine.cpu_count_for(2)])
     factor, bytes_per_read = read_from_disk(start_cluster, launcher, 1, 16_000, fetch_bytes, True)
     assert factor <= 1.05 and bytes_per_read >= 0.95 * MIB
+
+
+def test_a_fetch_after_a_seek_reads_only_what_it_returns(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(1)
+    large_machine.create_topic(cluster, "orders", 1)
+    write(cluster, "orders", 1, 600, 16_000)
+    cluster.script("stop", 1)
+    cluster.script("restart", 1)
+    before_bytes = cluster.of_shards(1, "disk_read_bytes_total")
+    topics = [{"Topic": "orders", "Partitions": [{"Partition": 0, "FetchOffset": 100 * RECORDS_PER_BATCH, "PartitionMaxBytes": MIB}]}]
+    with SchemaWire(cluster.bootstrap) as wire:
+        response = wire.ask("Fetch", {"MaxBytes": MIB, "SessionEpoch": -1, "Topics": topics}, 12)
+    assert len(response["Responses"][0]["Partitions"][0]["Records"]) > MIB - 16_500
+    assert cluster.of_shards(1, "disk_read_bytes_total") - before_bytes <= 1.1 * MIB

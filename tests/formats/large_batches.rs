@@ -68,3 +68,18 @@ fn a_damaged_base_offset_does_not_make_a_read_skip_the_wanted_batch() {
         assert_eq!(rows[0].value.as_ref().map(Vec::len), Some(LARGE));
     });
 }
+
+#[test]
+fn a_lowered_offset_in_the_index_does_not_make_a_read_skip_a_batch() {
+    let (partition, _) = partition_of([300; 8]);
+    let path = partition.dir().join("00000000000000000000.index");
+    let mut index = fs::read(&path).unwrap();
+    // The second entry is that of the batch with the offsets 4 and 5. The one before it moves from 3 to 2.
+    assert_eq!((index[3], index[11]), (3, 5));
+    (index[3], index[11]) = (2, 3);
+    fs::write(path, index).unwrap();
+    block_on(async {
+        let log = OpenLog::open(partition.dir());
+        assert_eq!(first_offset(&log, 3).await, 3);
+    });
+}

@@ -4,9 +4,7 @@
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_log::remote_log_with;
-use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LogMark, Offset};
-use corelog_base::record::RecordBatchHeader;
 use corelog_io::blocking;
 use corelog_partition::replication::gapless::Gapless;
 use corelog_storage::cleaner;
@@ -99,7 +97,9 @@ pub async fn batch_of(
         return Ok(offset);
     }
     let (run, _) = read_stored(context, partition, offset, 1).await?;
-    Ok(first_header(&run).map_or(offset, |header| header.base_offset.min(offset)))
+    Ok(run
+        .first_header()
+        .map_or(offset, |header| header.base_offset.min(offset)))
 }
 
 /// The position of `offset` in the log. `None` unless a readable batch starts there, or the log ends there.
@@ -119,20 +119,12 @@ pub async fn mark_of(
     };
     let (run, _) = read_stored(context, partition, offset, 1).await.ok()?;
     let is_found =
-        first_header(&run)?.base_offset == offset && partition.replica().log().has_segment(key);
+        run.first_header()?.base_offset == offset && partition.replica().log().has_segment(key);
     is_found.then_some(LogMark {
         segment: key.segment,
         position: run.start(),
         offset,
     })
-}
-
-fn first_header(run: &ByteRun) -> Option<RecordBatchHeader> {
-    let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
-    let is_whole = run.cursor().copy_at(run.start(), &mut bytes);
-    is_whole
-        .then(|| RecordBatchHeader::from_array(&bytes))?
-        .ok()
 }
 
 /// Returns the stored batches and the end offset of their segment. The returned `ByteRun` is empty if the log is damaged at `from`.

@@ -121,7 +121,7 @@ impl OffsetIndex {
     /// The last entry at or below `offset`, or the segment's start if there is no such entry. A reader scans forward from its position to
     /// find `offset`.
     ///
-    /// No checksum covers an index, so the reader checks that the batch at that position ends at the entry's offset.
+    /// No checksum covers an index, so the reader compares the entry's offset with the batch at that position.
     pub fn lookup(&self, offset: Offset) -> OffsetIndexEntry {
         let below = partition_point_from_end(self.entries.len(), |at| {
             i64::from(self.entries[at].0) <= offset.since(self.base_offset)
@@ -143,7 +143,7 @@ impl OffsetIndex {
         let previous = self.expand(self.entries[at.checked_sub(1)?]);
         let entry = self.expand(*self.entries.get(at)?);
         let is_far = entry.position.0 - previous.position.0 >= LARGE_BATCH_BYTES;
-        (is_far && previous.offset.plus(1) == offset).then_some(entry)
+        (is_far && previous.offset.plus(1) == offset && entry.offset > offset).then_some(entry)
     }
 
     /// The last batch boundary at or before `position` that this index knows.

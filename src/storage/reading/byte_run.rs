@@ -6,6 +6,8 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use corelog_base::model::FilePosition;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::chunk::ChunkSlice;
 
 #[derive(Clone, Debug)]
@@ -132,6 +134,15 @@ impl ByteRun {
             piece: 0,
             piece_start: self.start,
         }
+    }
+
+    /// The header of the batch at the start, if it is complete and well-formed.
+    pub fn first_header(&self) -> Option<RecordBatchHeader> {
+        let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+        let is_whole = self.cursor().copy_at(self.start(), &mut bytes);
+        is_whole
+            .then(|| RecordBatchHeader::from_array(&bytes))?
+            .ok()
     }
 
     pub fn piece_count(&self) -> usize {

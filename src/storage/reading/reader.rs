@@ -53,100 +53,126 @@ pub struct TimestampedOffset {
 
 /// Reads the batches that `read` asks for, and verifies their checksums. Returns no bytes if no batch is visible to the reader.
 pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRun, ReadError> {
-    let SegmentRead {
-        key,
-        path,
-        floor,
-        readable,
-        wanted,
-        fitting_end,
-        ..
-    } = take_shortcut(read, ahead).await?;
-    let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
-    let (mut start, base_min, first) = match floor {
-        Floor::At(position) => (position, key.segment, key.segment),
-        Floor::AfterBatch { end, next } => (end, next, next),
-        Floor::Indexed(entry) => (entry.position, key.segment, entry.offset),
-        Floor::InIndexOf(segment) => {
-            let entry = ahead.indexes(&segment).await?.floor_entry(wanted.offset);
-            (entry.position, key.segment, entry.offset)
+    let (offset, segment) = (read.wanted.offset, read.key.segment);
+    let order = |first, base_min| OffsetOrder::new(first, base_min..read.readable.segment_next);
+    if let Some(Shortcut { entry, fitting_end }) = read.shortcut {
+        let loaded = load_first(&read, entry.position, fitting_end, ahead).await?;
+        // No checksum covers a base offset, so the index must agree with it.
+        if (loaded.0.first_header()).is_some_and(|header| {
+            (header.base_offset, header.last_offset()) == (offset, entry.offset)
+        }) {
+            return select_from(&read, loaded, order(offset, offset), ahead).await;
+        }
+    }
+    let (start, base_min, entry) = match &read.floor {
+        Floor::At(position) => (*position, segment, None),
+        Floor::AfterBatch { end, next } => (*end, *next, None),
+        Floor::Indexed(entry) => (entry.position, segment, Some(entry.offset)),
+        Floor::InIndexOf(sealed) => {
+            let entry = ahead.indexes(sealed).await?.floor_entry(offset);
+            (entry.position, segment, Some(entry.offset))
         }
     };
-    let mut order = OffsetOrder::new(first, base_min..readable.segment_next);
-    let mut end = start.plus(
-        wanted
-            .max_bytes
-            .clamp(READ_BLOCK_BYTES / 16, READ_BLOCK_BYTES) as u64,
-    );
+    let loaded = load_first(&read, start, read.fitting_end, ahead).await?;
+    let run = select_from(
+        &read,
+        loaded,
+        order(entry.unwrap_or(base_min), base_min),
+        ahead,
+    )
+    .await?;
+    // An entry whose offset lies before its own batch is damaged, and may have hidden the wanted batch.
+    if let Some(entry) = entry
+        && start > FilePosition::ZERO
+        && run.start() == start
+        && (run.first_header()).is_some_and(|header| header.base_offset > entry.max(offset))
+    {
+        let loaded = load_first(&read, FilePosition::ZERO, None, ahead).await?;
+        return select_from(&read, loaded, order(segment, segment), ahead).await;
+    }
+    Ok(run)
+}
+
+/// Bytes of a segment, and the cache blocks that hold those from its file.
+type Loaded = (ByteRun, SourceBlocks);
+
+/// Loads what `read` will probably return if its first batch is at `start`.
+async fn load_first(
+    read: &SegmentRead,
+    start: FilePosition,
+    fitting_end: Option<FilePosition>,
+    ahead: &ReadAhead,
+) -> Result<Loaded, DiskError> {
+    let wanted = read.wanted;
     // The start of a batch that does not fit would be evicted before the next fetch. So stop after
     // its header, unless it is the first batch and is returned anyway.
-    if let Some(boundary) = fitting_end.filter(|boundary| *boundary > start || !wanted.first_whole)
-        && ahead.is_short_of_room(key)
+    let end = if let Some(boundary) = fitting_end.filter(|end| *end > start || !wanted.first_whole)
+        && ahead.is_short_of_room(read.key)
     {
-        end = boundary.max(start).plus(RECORD_BATCH_HEADER_BYTES as u64);
+        boundary.max(start).plus(RECORD_BATCH_HEADER_BYTES as u64)
+    } else {
+        start.plus(
+            wanted
+                .max_bytes
+                .clamp(READ_BLOCK_BYTES / 16, READ_BLOCK_BYTES) as u64,
+        )
+    };
+    load(read, start, end, ahead).await
+}
+
+/// Loads the readable bytes from `start` to `end`.
+async fn load(
+    read: &SegmentRead,
+    start: FilePosition,
+    end: FilePosition,
+    ahead: &ReadAhead,
+) -> Result<Loaded, DiskError> {
+    let unwritten = &read.readable.unwritten;
+    let (file_end, end) = (unwritten.start(), end.min(unwritten.end()));
+    let (mut run, blocks) = if start < file_end {
+        let in_file = ahead.read(read.key, &read.path, start..end.min(file_end), file_end);
+        in_file.await?
+    } else {
+        (ByteRun::starting_at(start), SourceBlocks::default())
+    };
+    if end > run.end() {
+        run.append(unwritten.clone().into_range(run.end(), end));
     }
-    while start < readable_end {
-        end = end.min(readable_end);
-        let (mut run, blocks) = if start < file_end {
-            let in_file = ahead.read(key, &path, start..end.min(file_end), file_end);
-            in_file.await?
-        } else {
-            (ByteRun::starting_at(start), SourceBlocks::default())
-        };
-        if end > file_end {
-            run.append(readable.unwritten.clone().into_range(run.end(), end));
-        }
+    Ok((run, blocks))
+}
+
+/// Selects and verifies the wanted batches, and loads later bytes until it has found them.
+async fn select_from(
+    read: &SegmentRead,
+    (mut run, mut blocks): Loaded,
+    mut order: OffsetOrder,
+    ahead: &ReadAhead,
+) -> Result<ByteRun, ReadError> {
+    let (wanted, readable) = (read.wanted, &read.readable);
+    let position = loop {
         let steps = &mut ReadSteps::unbounded();
-        match select_in_order(&run, wanted, readable_end, steps, Some(&mut order)) {
+        match select_in_order(&run, wanted, readable.end(), steps, Some(&mut order)) {
             Selection::Batches { start, end, .. } => {
                 let end = intact_end(&run, &blocks, start, end).await;
                 if end == start {
-                    ahead.on_damaged(&blocks);
-                    return Err(ReadError::Corrupt {
-                        path,
-                        position: start,
-                    });
+                    break start;
                 }
-                ahead.on_intact(&blocks, &(start..end), file_end);
+                ahead.on_intact(&blocks, &(start..end), readable.unwritten.start());
                 return Ok(run.into_range(start, end));
             }
-            Selection::Nothing => break,
-            Selection::Corrupt { position } => {
-                ahead.on_damaged(&blocks);
-                return Err(ReadError::Corrupt { path, position });
+            Selection::Nothing => return Ok(ByteRun::starting_at(run.start())),
+            Selection::Corrupt { position } => break position,
+            Selection::Needs { start, end } => {
+                let end = end.max(start.plus(wanted.max_bytes.min(READ_BLOCK_BYTES) as u64));
+                drop((run, blocks));
+                (run, blocks) = load(read, start, end, ahead).await?;
             }
-            Selection::Needs {
-                start: from,
-                end: to,
-            } => {
-                start = from;
-                end = to.max(from.plus(wanted.max_bytes.min(READ_BLOCK_BYTES) as u64));
-            }
-            Selection::Paused { position } => start = position,
+            Selection::Paused { .. } => unreachable!("the steps are unbounded"),
         }
-    }
-    Ok(ByteRun::starting_at(start))
-}
-
-/// Moves the floor to the read's shortcut, if the header there confirms it. The previous read has usually loaded that header.
-async fn take_shortcut(mut read: SegmentRead, ahead: &ReadAhead) -> Result<SegmentRead, DiskError> {
-    let Some(Shortcut { entry, fitting_end }) = read.shortcut else {
-        return Ok(read);
     };
-    let place = entry.position..entry.position.plus(RECORD_BATCH_HEADER_BYTES as u64);
-    let file_end = read.readable.unwritten.start();
-    if place.end > file_end {
-        return Ok(read);
-    }
-    let (run, _) = ahead.read(read.key, &read.path, place, file_end).await?;
-    let (end, next) = (entry.position, read.wanted.offset);
-    // No checksum covers a base offset, so the index must agree with it.
-    if RecordBatchHeader::parse(&run.to_contiguous())
-        .is_ok_and(|header| (header.base_offset, header.last_offset()) == (next, entry.offset))
-    {
-        (read.floor, read.fitting_end) = (Floor::AfterBatch { end, next }, fitting_end);
-    }
-    Ok(read)
+    ahead.on_damaged(&blocks);
+    let path = read.path.clone();
+    Err(ReadError::Corrupt { path, position })
 }
 
 /// Verifies the checksums of the batches from `start` to `end`, and returns the end of the valid batches before the first invalid one. Bytes

@@ -44,13 +44,14 @@ mod history;
 mod invariants;
 mod newest_batches;
 mod read_plan;
+mod time_plan;
 mod writes;
 
 use newest_batches::NewestBatches;
 pub use read_plan::{
-    Ahead, BatchPlace, Floor, NewestOf, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
-    Shortcut,
+    Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, Shortcut,
 };
+pub use time_plan::{NewestOf, SegmentView};
 pub use writes::{JournalPart, appended_end, last_page};
 
 /// The topic configs that a log needs.
